@@ -1,7 +1,8 @@
 /** Warns once, when a service gets settings that contradict each other or put its data at risk. */
 import type { ServiceSpec } from '../model/spec.ts';
-import { specWarnings } from '../model/workload/warnings.ts';
-import type { Cluster, Reporter } from './ports.ts';
+import { specWarnings, volumeQuery } from '../model/workload/warnings.ts';
+import type { Cluster } from './ports.ts';
+import { warnOf } from './report.ts';
 
 const SETTINGS = {
   flag: '--volume-affinity required',
@@ -9,14 +10,17 @@ const SETTINGS = {
 };
 
 /** @param previous the services as they were before this command. */
-export function warnOfLocalVolumes(
-  reporter: Reporter,
+export async function warnOfLocalVolumes(
+  cluster: Cluster,
   source: keyof typeof SETTINGS,
   specs: readonly ServiceSpec[],
   previous: readonly { readonly spec: ServiceSpec }[] = [],
-): void {
+): Promise<void> {
   const before = previous.map(({ spec }) => spec);
-  for (const text of specWarnings(specs, before, SETTINGS[source])) reporter.report('warning', text);
+  const query = volumeQuery(specs, before);
+  // The change may be made already, and older managers lack the method.
+  const listed = query && (await cluster.api.call('volume.list', query).catch(() => null));
+  warnOf(cluster, specWarnings(specs, before, SETTINGS[source], listed?.volumes));
 }
 
 /** Warns about each of these services whose processes would run as root. */

@@ -42,7 +42,7 @@ export async function finalServices(
   withImages: TargetOptions['withImages'],
 ): Promise<readonly ServiceSpec[]> {
   await warnOfRootProcesses(cluster, services);
-  warnOfLocalVolumes(cluster, 'compose', services, existing);
+  await warnOfLocalVolumes(cluster, 'compose', services, existing);
   // A manager of an earlier release would take the new default for a change.
   return await withImages(cluster.api, keepRetries(services, existing), existing);
 }

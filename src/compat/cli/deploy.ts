@@ -27,7 +27,7 @@ import { CONFLICT_RETRIES_MAX } from '../../presentation/conflict-retry.ts';
 import { fetchIds, listConfigs } from '../../cli/connection/lookup.ts';
 import type { ApiConnection, CliEnv } from '../../cli/context.ts';
 import { warnOfRootProcesses, warnOfLocalVolumes } from '../../projects/spec-warnings.ts';
-import { printLine, printWarnings, clusterOf, reporterOf } from '../../cli/output/format.ts';
+import { printLine, printWarnings, clusterOf } from '../../cli/output/format.ts';
 import { appliedLines, dryRunLines } from '../../presentation/stack-changes.ts';
 import { registryAuthFor } from '../../cli/registry-auth.ts';
 import type { DeployOptions } from '../../cli/commands/stack/deploy-options.ts';
@@ -109,7 +109,7 @@ async function compare({ cli, api, options }: Job, requested: StackDefinition): 
     throw undeployable(plan.name, [...needed.problems, ...problems]);
   printWarnings(cli, [...kept.warnings, ...needed.notes]);
   await warnOfRootProcesses(clusterOf(cli, api), plan.services);
-  warnOfLocalVolumes(reporterOf(cli), 'compose', plan.services, services);
+  await warnOfLocalVolumes(clusterOf(cli, api), 'compose', plan.services, services);
   return {
     definition: {
       ...plan,

@@ -8,6 +8,7 @@ import { parseConstraints } from './constraint.ts';
 import type { VolumeId } from '../ids.ts';
 import type { ClusterNode, Task, VolumeLocation } from '../objects.ts';
 import { allMounts } from '../pod.ts';
+import type { VolumeView } from '../resource-api.ts';
 import type { Mount, ServiceSpec, TaskSpec } from '../spec.ts';
 import { serviceOfPrefix } from '../stack/project.ts';
 import { expandTemplate, SETTINGS_BUDGET, taskTemplateData, type TemplatedTask } from '../task-template.ts';
@@ -233,6 +234,16 @@ export function unprotectedVolumes({ mode, task }: ServiceSpec): readonly string
   return hasPerSlot ? NONE : localVolumeSources(task);
 }
 
+/** The {@link unprotectedVolumes} that a service gains with this change. */
+export function newlyUnprotected(spec: ServiceSpec, previous: readonly ServiceSpec[]): string[] {
+  const before = previous.find(({ name }) => name === spec.name);
+  const known: readonly string[] = before === undefined ? NONE : unprotectedVolumes(before);
+  return unprotectedVolumes(spec).filter((name) => !known.includes(name));
+}
+
+/** What the managers know of a volume. Its data stays required when a spec drops the setting. */
+export type ListedVolume = Pick<VolumeView, 'name' | 'requiredReplicas'>;
+
 /**
  * One warning for all services that gain such a volume with this change; null if none does.
  * @param setting how the user asks for `required`: a flag or a compose key.
@@ -241,11 +252,13 @@ export function volumeAffinityWarning(
   specs: readonly ServiceSpec[],
   previous: readonly ServiceSpec[],
   setting: string,
+  volumes: readonly ListedVolume[],
 ): string | null {
   const uses = specs.flatMap((spec) => {
-    const before = previous.find(({ name }) => name === spec.name);
-    const known: readonly string[] = before === undefined ? NONE : unprotectedVolumes(before);
-    const added = unprotectedVolumes(spec).filter((name) => !known.includes(name));
+    const replicas = spec.mode.kind === 'replicated' ? Math.max(1, spec.mode.replicas) : 1;
+    const added = newlyUnprotected(spec, previous).filter(
+      (name) => (volumes.find((one) => one.name === name)?.requiredReplicas ?? 0) < replicas,
+    );
     return added.length === 0 ? [] : [`${spec.name} (${added.join(', ')})`];
   });
   if (uses.length === 0) return null;

@@ -1,5 +1,11 @@
 /** What a command says at the moment when a service gets settings that contradict each other or put its data at risk. */
-import { localVolumeSources, volumeAffinityWarning, writtenSources } from '../placement/local-volumes.ts';
+import {
+  type ListedVolume,
+  localVolumeSources,
+  newlyUnprotected,
+  volumeAffinityWarning,
+  writtenSources,
+} from '../placement/local-volumes.ts';
 import { containersOf } from '../pod.ts';
 import { formatOf, settingName } from './format-advice.ts';
 import { isGlobal } from './service-mode.ts';
@@ -61,6 +67,15 @@ function contradictions(spec: ServiceSpec): string[] {
   return warnings;
 }
 
+/** The parameters of the `volume.list` whose volumes {@link specWarnings} needs; null if it needs none. */
+export function volumeQuery(
+  specs: readonly ServiceSpec[],
+  previous: readonly ServiceSpec[],
+): { readonly name: string | null } | null {
+  const [name, other] = new Set(specs.flatMap((spec) => newlyUnprotected(spec, previous)));
+  return name === undefined ? null : { name: other === undefined ? name : null };
+}
+
 /**
  * The warnings that are new with this change.
  * @param setting how the user asks for `required` volume affinity: a flag or a compose key.
@@ -69,8 +84,9 @@ export function specWarnings(
   specs: readonly ServiceSpec[],
   previous: readonly ServiceSpec[],
   setting: string,
+  volumes: readonly ListedVolume[] = [],
 ): string[] {
   const known = new Set(previous.flatMap(contradictions));
   const added = specs.flatMap(contradictions).filter((warning) => !known.has(warning));
-  return added.concat(volumeAffinityWarning(specs, previous, setting) ?? []);
+  return added.concat(volumeAffinityWarning(specs, previous, setting, volumes) ?? []);
 }

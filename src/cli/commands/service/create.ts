@@ -12,7 +12,7 @@ import { FlagReader, unwrap } from '../../flags/values.ts';
 import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { fetchIds } from '../../connection/lookup.ts';
-import { printError, printLine, printWarnings, clusterOf, reporterOf } from '../../output/format.ts';
+import { printError, printLine, printWarnings, clusterOf } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
 import { resolveImage } from '../../image-digest.ts';
 import { withImage } from '../../../projects/images.ts';
@@ -77,7 +77,7 @@ async function create(cli: CliEnv, command: SwarmdCommand, args: readonly string
           );
     const params = { spec: named, ...credentials };
     const service = await api.call('service.create', params);
-    warnOfLocalVolumes(reporterOf(cli), 'flag', [service.spec]);
+    await warnOfLocalVolumes(clusterOf(cli, api), 'flag', [service.spec]);
     printWarnings(cli, service.warnings);
     warnOfSelection(cli, service);
     printLine(cli, service.id);

@@ -11,7 +11,7 @@ import { printForecast } from '../../output/forecast.ts';
 import { withApi, withConnectionFlags } from '../../connection/host.ts';
 import { retryOnConflict, requireSameSpec } from '../../../presentation/conflict-retry.ts';
 import { fetchIds, forEachRef } from '../../connection/lookup.ts';
-import { printLine, printWarnings, clusterOf, reporterOf } from '../../output/format.ts';
+import { printLine, printWarnings, clusterOf } from '../../output/format.ts';
 import { reportRoutes } from '../../output/routes.ts';
 import { type ResolvedImage, resolveImage } from '../../image-digest.ts';
 import { withImage } from '../../../projects/images.ts';
@@ -93,7 +93,7 @@ async function update(cli: CliEnv, command: SwarmdCommand, ref: string): Promise
       printWarnings(cli, updated.warnings);
       warnOfSelection(cli, updated);
       if (flags.has('user')) await warnOfRootProcesses(clusterOf(cli, api), [spec]);
-      warnOfLocalVolumes(reporterOf(cli), 'flag', [named], [latest]);
+      await warnOfLocalVolumes(clusterOf(cli, api), 'flag', [named], [latest]);
       return { before: latest, written: updated };
     });
     printLine(cli, ref);

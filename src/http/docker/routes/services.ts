@@ -5,7 +5,7 @@ import type { NetworkId } from '../../../model/ids.ts';
 import { STACK_LABEL } from '../../../model/objects.ts';
 import { inheritableData } from '../../../model/volumes/written-data.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
-import { specWarnings } from '../../../model/workload/warnings.ts';
+import { specWarnings, volumeQuery } from '../../../model/workload/warnings.ts';
 import { withEcho } from '../convert/echo.ts';
 import type { EngineProxy } from '../engine-proxy.ts';
 import { DockerError, managerError } from '../errors.ts';
@@ -118,18 +118,25 @@ export async function createService(
     request.signal,
   );
   noteDeployed(request, deployment, id);
-  return { status: 201, body: { ID: id, Warnings: warningsFor(spec, [], [...unused, ...warnings]) } };
+  const Warnings = await warningsFor(swarm, request, spec, [], [...unused, ...warnings]);
+  return { status: 201, body: { ID: id, Warnings } };
 }
 
-function warningsFor(
+async function warningsFor(
+  swarm: SwarmCalls,
+  { signal }: DockerRequest,
   spec: ServiceSpec,
   previous: readonly ServiceSpec[],
   more: readonly string[],
-): string[] | null {
+): Promise<string[] | null> {
+  const query = volumeQuery([spec], previous);
+  // The change is made already.
+  const listed = query && (await swarm.call('volume.list', query, signal).catch(() => null));
   const warnings = specWarnings(
     [spec],
     previous,
     '--volume-affinity required with "swarmd service update"',
+    listed?.volumes,
   ).concat(more);
   return warnings.length === 0 ? null : warnings;
 }
@@ -227,7 +234,8 @@ export async function updateService(
     signal,
   );
   noteDeployed(request, deployment, ref);
-  return { status: 200, body: { Warnings: warningsFor(spec, [current.spec], [...unused, ...warnings]) } };
+  const Warnings = await warningsFor(swarm, request, spec, [current.spec], [...unused, ...warnings]);
+  return { status: 200, body: { Warnings } };
 }
 
 /** The client has seen the current spec as the previous one, and must not get an older one. */

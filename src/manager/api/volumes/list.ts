@@ -6,7 +6,7 @@
 import { type Authority, isInScope } from '../../../model/access/caller.ts';
 import type { ApiParams, ApiResult } from '../../../model/api.ts';
 import { type Service, STACK_LABEL } from '../../../model/objects.ts';
-import { localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
+import { isRequiredData, localVolumeSources, volumeName } from '../../../model/placement/local-volumes.ts';
 import { allMounts, containersOf } from '../../../model/pod.ts';
 import type { Mount } from '../../../model/spec.ts';
 import { parseAnonymous } from '../../../model/stack/project.ts';
@@ -20,7 +20,7 @@ import { reachesName } from '../../admission/volume-access.ts';
 import type { StateView } from '../../state/view.ts';
 import { managedViews } from './views.ts';
 import { isLocalStorage, isNamedVolume } from '../../../model/volumes/mounts.ts';
-import { namedRecords } from '../../state/volume-locations.ts';
+import { locatesData, namedRecords } from '../../state/volume-locations.ts';
 import { lastNodeOf } from '../../state/anonymous-volumes.ts';
 import { recordedHome } from '../../state/anonymous-records.ts';
 import { mountKey } from '../../state/volume-holds.ts';
@@ -35,6 +35,7 @@ import { isBoundOn } from '../../state/directories.ts';
 interface Found {
   isLocal: boolean;
   driver: string;
+  requiredReplicas?: number;
   managed?: ManagedVolumeView[];
   formerNodes?: string[];
   path?: string;
@@ -105,6 +106,15 @@ function nodesLeft(view: StateView, service: Service, name: string, { nodes }: F
   // A move that has yet to succeed may return there.
   const home = recordedHome(view, mountKey(name));
   return current === undefined ? [] : [...nodes].filter((id) => id !== current.id && id !== home?.id);
+}
+
+/** The data of a slot stays required for the same slot of a later service. */
+function addRequiredReplicas(view: StateView, all: ReadonlyMap<string, Found>): void {
+  const required = namedRecords(view).filter((one) => isRequiredData(one) && locatesData(view, one));
+  for (const [name, records] of Map.groupBy(required, volumeName)) {
+    const found = all.get(name);
+    if (found !== undefined) found.requiredReplicas = new Set(records.map(({ user }) => user?.slot)).size;
+  }
 }
 
 /** A path may have the value of a variable, which viewers do not see. */
@@ -184,6 +194,7 @@ export function listVolumes(
     if (found?.nodes.has(nodeId) && isInScope(caller, stack)) (found.unprotected ??= []).push(gap);
   }
   addKeptData(view, caller, entry, all);
+  addRequiredReplicas(view, all);
   const volumes = [...all].slice(0, LISTED_VOLUMES_MAX).map(([name, { services, nodes, ...storage }]) => ({
     name,
     ...storage,

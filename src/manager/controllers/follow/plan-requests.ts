@@ -32,6 +32,7 @@ const READS: ReadonlySet<string> = new Set([
   'stack.plan',
   'task.list',
   'volume.inventory',
+  'volume.list',
 ]);
 const CHANGES: ReadonlySet<string> = new Set(['image.share', 'volume.abandon', 'volume.create-directory']);
 

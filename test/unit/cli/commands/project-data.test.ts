@@ -1437,6 +1437,46 @@ test('so it does after stack rm, and of a renamed volume', async (t) => {
   assert.match(await run(0, ...deploy), /gets volume shop_rows at \/data, and its data stays in shop_data/);
 });
 
+test('only data that is not required may start on another node', async (t) => {
+  const { cli, store, write, run, start, up, deploy } = await site(t, LEVEL_0_5);
+  const warning = /starts on another node/;
+  const dryRun = ['stack', 'deploy', '--dry-run', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop'];
+  write({ db: DATA });
+  assert.match(await run(0, ...dryRun), warning);
+  await up();
+  start();
+  assert.doesNotMatch(await run(0, ...dryRun), warning);
+  const create = (name: string, ...flags: string[]) =>
+    run(
+      0,
+      'service',
+      'create',
+      '-d',
+      '--name',
+      name,
+      '--mount',
+      'source=shop_data,target=/in',
+      ...flags,
+      'x',
+    );
+  assert.doesNotMatch(await create('one'), warning);
+  assert.match(await create('two', '--replicas', '2'), warning);
+  await run(0, 'service', 'rm', 'one', 'two');
+  await run(0, 'stack', 'rm', '--detach', 'shop');
+  start();
+  for (const node of Array.from(store.all('node'))) {
+    const description = {
+      ...node.description,
+      volumes: { engineId: node.id, local: ['shop_data'], other: [] },
+    };
+    cli.node.log.apply([
+      { kind: 'update', table: 'node', object: { ...node, description }, expect: node.meta.version },
+    ]);
+  }
+  write({ db: DATA, cache: { volumes: ['rows:/data'] } }, { data: {}, rows: {} });
+  assert.match(await deploy(), /stays on one node: shop_cache \(shop_rows\)\. If/);
+});
+
 test("a stack of Docker's client is not taken for the earlier name of a new project", async (t) => {
   const { cli, store, vm, write, up, start, run } = await site(t);
   const mount = ['--mount', 'source=crm_data,target=/data', '--constraint', 'node.hostname==vm'];
