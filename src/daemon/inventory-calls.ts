@@ -51,7 +51,7 @@ export function withInventoryCalls(
         composeBinds(engine(signal), query.stack),
       ]);
       const bound = await boundPaths(dataDir, query.stack, ofCompose);
-      const all = { ...held, boundPaths: bound, hostUses: await hostUses(dataDir, query.stack, bound) };
+      const all = { ...held, boundPaths: bound, hostUses: await hostUses(dataDir, query.stack, vacantAmong) };
       const looksAtFiles = data !== undefined && seesProcessesOf(engineHost ?? '');
       const found = looksAtFiles
         ? await withData(engine(signal), { nodeId, dataDir }, query, all, data.sightings)
@@ -111,6 +111,7 @@ async function withData(
   const [databases, outdated] = await Promise.all([
     databasesAmong(request, volumes, [
       ...(held.boundPaths ?? []),
+      ...(held.hostUses ?? []).flatMap(({ paths }) => paths.map(({ name }) => name)),
       ...misplaced.flatMap((one) => ('found' in one ? one.found : [])),
     ]),
     onFormerFiles(request, { ...node, stack }, misplaced),

@@ -11,7 +11,7 @@ import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
 import { clusterLevel, clusterSupports } from './level.ts';
 import type { ApiCaller, Cluster } from './ports.ts';
-import { warnOfLocalVolumes, warnOfRootProcesses } from './spec-warnings.ts';
+import { warnOfLeftPaths, warnOfLocalVolumes, warnOfRootProcesses } from './spec-warnings.ts';
 
 export interface TargetOptions {
   readonly prune: boolean;
@@ -37,12 +37,13 @@ export interface TargetOptions {
 /** The plan's services with their images resolved. Warns of risky settings. */
 export async function finalServices(
   cluster: Cluster,
-  { services }: StackPlan,
+  { name, services }: StackPlan,
   existing: readonly Service[],
   withImages: TargetOptions['withImages'],
 ): Promise<readonly ServiceSpec[]> {
   await warnOfRootProcesses(cluster, services);
   await warnOfLocalVolumes(cluster, 'compose', services, existing);
+  await warnOfLeftPaths(cluster, name, services, existing);
   // A manager of an earlier release would take the new default for a change.
   return await withImages(cluster.api, keepRetries(services, existing), existing);
 }

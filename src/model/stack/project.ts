@@ -265,7 +265,7 @@ export interface EngineInventory {
   readonly runsCompose: boolean;
   /** The paths that the project's tasks could ever write there, or its Compose containers can, unless they are empty or gone. */
   readonly boundPaths?: readonly string[];
-  /** How the project's services last had the host paths among them. */
+  /** How the stack's services last had their host paths, unless those are empty or gone. */
   readonly hostUses?: readonly HostUses[];
   /** The `hostPaths` of the query that are missing or empty. */
   readonly vacantPaths?: readonly string[];
@@ -275,7 +275,7 @@ export interface EngineInventory {
   readonly lateWrites?: readonly string[];
   /** The stack's bound data that is lost, or not at its path. */
   readonly misplaced?: readonly Whereabouts[];
-  /** Those of `volumes`, their devices, `boundPaths` and the found directories that hold the files of a database server. */
+  /** Those of `volumes`, their devices, `boundPaths`, `hostUses` and the found directories that hold the files of a database server. */
   readonly databases?: readonly string[];
 }
 

@@ -23,7 +23,8 @@ test("a service's last host paths count, while they have files and until down -v
     return recordHostUses(join(root, node), task as never);
   };
   const uses = async (filled = ['/srv/old', '/srv/new']) => {
-    const reports = await Promise.all(['b', 'a'].map((node) => hostUses(join(root, node), 'shop', filled)));
+    const vacant = async (paths: readonly string[]) => paths.filter((one) => !filled.includes(one));
+    const reports = await Promise.all(['b', 'a'].map((node) => hostUses(join(root, node), 'shop', vacant)));
     const nodes = reports.map((one) => ({ hostUses: one }));
     return formerUsesOf(store, 'shop', nodes).map(({ name, use }) => `${name}:${use.targets.join()}`);
   };

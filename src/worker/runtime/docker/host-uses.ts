@@ -1,9 +1,10 @@
-/** Remembers how a project's services last had their host paths. The managers keep that only for volumes (ADR 169). */
+/** Remembers how a stack's services last had their host paths. The managers keep that only for volumes (ADR 169). */
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isDeleted, type LogDeletion } from '../../../model/logs/retention.ts';
 import { STACK_LABEL, type Task } from '../../../model/objects.ts';
+import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { HostUses } from '../../../model/stack/project.ts';
 import { dataUses } from '../../../model/volumes/data-use.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -13,19 +14,25 @@ const directoryOf = (dataDir: string, stack: string): string =>
 const fileOf = (dataDir: string, stack: string, service: string): string =>
   join(directoryOf(dataDir, stack), `${hash('sha256', service)}.json`);
 
-/** Also without host paths, since this record outdates those on other nodes. */
+/**
+ * A project's service has a record also without host paths, since that outdates those on other nodes. Other services
+ * then have none, because each job of Kubernetes would leave a file.
+ */
 export async function recordHostUses(
   dataDir: string,
   { id, meta, serviceAnnotations, spec }: Task,
 ): Promise<void> {
-  if (!traitsOf(serviceAnnotations).isCheckedForRenames) return;
   const { name: service, labels } = serviceAnnotations;
+  const stack = labels[STACK_LABEL];
+  if (stack === undefined || isOneOff(serviceAnnotations)) return;
   const paths = [...dataUses({ task: spec })].flatMap(([name, use]) =>
     name.startsWith('/') ? { name, use } : [],
   );
   const uses: HostUses = { service, createdAt: meta.createdAt, paths };
-  const path = fileOf(dataDir, labels[STACK_LABEL] ?? '', service);
+  const path = fileOf(dataDir, stack, service);
   try {
+    if (paths.length === 0 && !traitsOf(serviceAnnotations).isCheckedForRenames)
+      return await rm(path, { force: true });
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
     // Tasks are created concurrently, so each has its own temporary file.
     await writeFile(`${path}.${id}`, JSON.stringify(uses));
@@ -49,14 +56,15 @@ async function recordsOf(dataDir: string, stack: string): Promise<HostUses[]> {
   return records.flat();
 }
 
-/** The recorded uses of `paths`. */
+/** The recorded uses of the paths that may still hold something. */
 export async function hostUses(
   dataDir: string,
   stack: string,
-  paths: readonly string[],
+  vacantAmong: (paths: readonly string[]) => Promise<readonly string[]>,
 ): Promise<HostUses[]> {
   const records = await recordsOf(dataDir, stack);
-  return records.map((one) => ({ ...one, paths: one.paths.filter(({ name }) => paths.includes(name)) }));
+  const vacant = await vacantAmong(records.flatMap(({ paths }) => paths.map(({ name }) => name)));
+  return records.map((one) => ({ ...one, paths: one.paths.filter(({ name }) => !vacant.includes(name)) }));
 }
 
 /** `down -v` leaves host paths, but its deletion of the logs tells that the user has given the data up. Never rejects. */

@@ -29,6 +29,7 @@ import {
   reportedInventory,
 } from '../../../../src/model/stack/project.ts';
 import { isDesired } from '../../../../src/model/task-state.ts';
+import { hostUses, recordHostUses } from '../../../../src/worker/runtime/docker/host-uses.ts';
 import {
   engineInventory,
   type EngineRequest,
@@ -1435,6 +1436,46 @@ test('so it does after stack rm, and of a renamed volume', async (t) => {
   assert.match(await run(0, ...deploy, '--dry-run'), /shop_db no longer has volume shop_data at \/data/);
   write({ db: { volumes: ['rows:/data'] } }, { rows: {} });
   assert.match(await run(0, ...deploy), /gets volume shop_rows at \/data, and its data stays in shop_data/);
+});
+
+test('after stack rm, the nodes tell how a service had its host paths', async (t) => {
+  const { cli, far, write, run, start, deploy } = await site(t, LEVEL_0_5);
+  write({ db: { volumes: ['/srv/pg:/data'] } });
+  await deploy();
+  start();
+  const [task] = cli.node.log.store.all('task');
+  await recordHostUses(cli.cwd, task);
+  await run(0, 'stack', 'rm', '--detach', 'shop');
+  start();
+  const after = async (...volumes: string[]): Promise<string> => {
+    far.answers.set(INVENTORY_METHOD, {
+      ...(await engineInventory(far.request, 'far', { stack: 'shop', volumes: [], images: [] }, [])),
+      hostUses: await hostUses(cli.cwd, 'shop', async () => []),
+    });
+    write({ db: { volumes } });
+    return await run(
+      0,
+      'stack',
+      'deploy',
+      '--dry-run',
+      '--resolve-image',
+      'never',
+      '-c',
+      'compose.yaml',
+      'shop',
+    );
+  };
+  assert.doesNotMatch(await after('/srv/pg:/data', '/srv/logs:/logs'), /no longer|its data stays/);
+  assert.match(await after('/srv/pg:/date'), /shop_db no longer has \/srv\/pg at \/data/);
+  assert.match(
+    await after('/srv/gp:/data'),
+    /shop_db gets \/srv\/gp at \/data, and its data stays in \/srv\/pg/,
+  );
+  await recordHostUses(cli.cwd, {
+    ...task,
+    spec: { ...task.spec, container: { ...task.spec.container, mounts: [] } },
+  });
+  assert.doesNotMatch(await after('/srv/gp:/data'), /its data stays/);
 });
 
 test('only data that is not required may start on another node', async (t) => {
