@@ -90,12 +90,20 @@ export function runsSameProgram(spec: ServiceSpec, use: Pick<DataUse, 'image' | 
   return hasRepositoryOf(spec, use.image) && marksOf(spec).command === use.command;
 }
 
-/** Whether `spec` may be `old` under a new name. A rename may change the image too: a build's is named after its service. */
+/**
+ * Whether `spec` may be `old` under a new name. A rename may change the image too, but without a command, another image
+ * is another program. That does not hold for builds, whose images are named after their services.
+ */
 export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
-  return (
-    commandMark(spec) === commandMark(old) ||
-    runsSameProgram(spec, { image: old.task.container.image, ...marksOf(old) })
-  );
+  if (runsSameProgram(spec, { image: old.task.container.image, ...marksOf(old) })) return true;
+  if (commandMark(spec) !== commandMark(old)) return false;
+  return wordsOf(spec).length > 0 || [old, spec].every(hasImageOfItsName);
+}
+
+/** As `shop_web` has `shop-web`. */
+function hasImageOfItsName({ name, task }: ServiceSpec): boolean {
+  const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
+  return plain(basename(repositoryOf(tagOf(task.container.image)))) === plain(name);
 }
 
 /** Whether `spec` would run the program of `other` on its data, at the same path. They may have different keys for it. */

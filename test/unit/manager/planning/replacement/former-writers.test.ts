@@ -91,13 +91,20 @@ test('in a file of its own, a service is an heir if it has the same command or p
     ['shop-app node main.js', 'shop-web node main.js', true],
     ['postgres', 'postgres pg_dump', false],
     ['postgres', 'backup --daily', false],
+    ['postgres', 'backup', false],
+    ['shop-db', 'shop-new', true],
+    ['shop-db', 'backup', false],
     ['app sh -c serve', 'app sh -c backup', false],
     ['app sh -e -c serve', 'app sh -e -c backup', false],
     ['app python manage.py runserver', 'app python manage.py dbbackup', false],
     ['app wait-for db --quiet -- serve', 'app wait-for db --quiet -- backup', false],
     ['app celery -A shop worker', 'app celery -A shop beat', false],
   ] as const)
-    assert.equal(heirOf(specOf('db', former), [specOf('new', heir)], []) !== undefined, isHeir, heir);
+    assert.equal(
+      heirOf(specOf('shop_db', former), [specOf('shop_new', heir)], []) !== undefined,
+      isHeir,
+      heir,
+    );
 });
 
 test("a job's first task waits for the former writer of its node's volume on shared storage", () => {
