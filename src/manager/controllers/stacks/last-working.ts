@@ -61,14 +61,13 @@ export function lastWorking(view: StateView, stack: string): LastWorking | undef
   if (working === undefined) return undefined;
   const skipped = [previous, ...older.slice(0, older.indexOf(working))];
   const withData = new Set([current, ...skipped].flatMap((one) => dataChangers(view, servicesOf(view, one))));
-  const targets = new Map(servicesOf(view, working).map(({ name, task }) => [name, task]));
+  const targets = servicesOf(view, working);
+  const isTarget = ({ name, task }: ServiceSpec): boolean =>
+    targets.some((one) => one.name === name && isSameVersion(task, one.task));
   const workedSince = new Set(
     skipped.flatMap((one) =>
       servicesOf(view, one)
-        .filter(
-          ({ name, task }) =>
-            !failedIn(one).includes(name) && !isSameVersion(task, targets.get(name) ?? task),
-        )
+        .filter((spec) => !failedIn(one).includes(spec.name) && !isTarget(spec))
         .map(({ name }) => name),
     ),
   );

@@ -91,7 +91,7 @@ function RollbackDialog(props: RollbackProps & { readonly onClose: () => void })
               {working !== undefined && (
                 <Notice
                   severity="troubled"
-                  title={`The update of ${working.services.join(', ')} to the previous revision did not succeed. It last worked in revision ${working.revision}.`}
+                  title={`The update of ${working.services.join(', ')} to the previous revision did not succeed. Revision ${working.revision} is from before the failed updates.`}
                 />
               )}
               <Loaded query={plan}>

@@ -98,6 +98,21 @@ test('a service with data that has failed does not go back past a version that w
   assert.deepEqual([revision, hasOtherChanges], [1, true]);
 });
 
+test('a service with data that has worked since its addition is not removed without a question', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  await shop.apply(target('services: {web: {image: app, command: [v1]}}'));
+  await shop.run(20);
+  shop.dbKeys = ', volumes: [data:/data]';
+  for (const versions of [
+    [-2, 2],
+    [-3, -3],
+    [-4, -4],
+  ])
+    await shop.release(...versions);
+  const { revision, hasOtherChanges } = await shop.lastWorking();
+  assert.deepEqual([revision, hasOtherChanges], [1, true]);
+});
+
 test('a failed version that has served on its data is not skipped', async () => {
   const shop = new Shop(LEVEL_0_5);
   shop.dbKeys = ', volumes: [data:/data], deploy: {replicas: 2}';
