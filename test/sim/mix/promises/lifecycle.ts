@@ -196,11 +196,9 @@ export function unhealthyData(ledger: Ledger): PromiseCheck {
           ledger.count('check.unhealthy.replaced');
         else
           ledger.breach(`unhealthy: task ${id.slice(0, 5)} has failed, although it alone has its data`, {
-            // Its first check passed only while it was being stopped for a failed update.
-            neverHealthyInUpdate:
-              after.update?.failedAt !== undefined &&
-              after.update.runningAt === undefined &&
-              ['shutdown', 'remove'].includes(before?.desiredState ?? ''),
+            // The managers stopped it for its failed update, and it then ends with that reason.
+            withdrawnByUpdate:
+              before?.update?.failedAt !== undefined && ['shutdown', 'remove'].includes(before.desiredState),
           });
       }
     },
