@@ -64,7 +64,7 @@ function beforeOptions(words: readonly string[]): readonly string[] {
 }
 
 /** Images that are built on a database's, such as PostGIS, have another name than their server. */
-const SERVERS = ['postgres', 'mysqld', 'mariadbd', 'mongod'];
+const SERVERS = ['postgres', 'mysqld', 'mariadbd', 'mongod', 'redis-server', 'valkey-server'];
 
 /** Whether the command only gives options or its configuration to the image's own program, such as `redis-server`. */
 function startsServerOf(image: string, [first = '-', second = '-']: readonly string[]): boolean {
@@ -91,19 +91,32 @@ export function runsSameProgram(spec: ServiceSpec, use: Pick<DataUse, 'image' | 
 }
 
 /**
- * Whether `spec` may be `old` under a new name. A rename may change the image too, but without a command, another image
- * is another program. That does not hold for builds, whose images are named after their services.
+ * Whether `spec` may be `old` under a new name. That removes `old`, so it is stricter than {@link runsSameProgram}: only
+ * a database's options are sure not to choose another program. A rename may change the image too, but without a command,
+ * another image is another program. That does not hold for builds, whose images are named after their services.
  */
 export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
-  if (runsSameProgram(spec, { image: old.task.container.image, ...marksOf(old) })) return true;
-  if (commandMark(spec) !== commandMark(old)) return false;
-  return wordsOf(spec).length > 0 || [old, spec].every(hasImageOfItsName);
+  const [was, is] = [old, spec].map((one) => databaseOf(one) ?? beforeOptions(wordsOf(one)).join('\0'));
+  if (was !== is || isJob(old) !== isJob(spec)) return false;
+  return is !== '' || imageName(old) === imageName(spec) || [old, spec].every(hasImageOfItsName);
+}
+
+function imageName({ task }: HasTask): string {
+  return basename(repositoryOf(tagOf(task.container.image)));
+}
+
+/** The database server that the service starts, by its command or as the program of the official image. */
+function databaseOf(spec: HasTask): string | undefined {
+  const [first = '-'] = wordsOf(spec);
+  const name = imageName(spec);
+  const names = first.startsWith('-') ? [name, `${name}d`, `${name}-server`] : [basename(first)];
+  return SERVERS.find((server) => names.includes(server));
 }
 
 /** As `shop_web` has `shop-web`. */
-function hasImageOfItsName({ name, task }: ServiceSpec): boolean {
+function hasImageOfItsName(spec: ServiceSpec): boolean {
   const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
-  return plain(basename(repositoryOf(tagOf(task.container.image)))) === plain(name);
+  return plain(imageName(spec)) === plain(spec.name);
 }
 
 /** Whether `spec` would run the program of `other` on its data, at the same path. They may have different keys for it. */

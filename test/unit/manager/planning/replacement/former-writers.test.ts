@@ -92,6 +92,13 @@ test('in a file of its own, a service is an heir if it has the same command or p
     ['postgres', 'postgres pg_dump', false],
     ['postgres', 'backup --daily', false],
     ['postgres', 'backup', false],
+    ['postgres', 'mirror.example/library/postgres', true],
+    ['postgres postgres -c a=1', 'postgis postgres -c a=2', true],
+    ['shop-db node main.js --port 1', 'shop-new node main.js --port 2', true],
+    ['shop', 'shop --backup', false],
+    ['shop shop --serve', 'shop shop --backup', false],
+    ['loki -target=write', 'loki -target=compactor', false],
+    ['python python -m shop', 'python python -m backup', false],
     ['shop-db', 'shop-new', true],
     ['shop-db', 'backup', false],
     ['app sh -c serve', 'app sh -c backup', false],
@@ -105,6 +112,8 @@ test('in a file of its own, a service is an heir if it has the same command or p
       isHeir,
       heir,
     );
+  const job = { ...specOf('shop_new', 'mongo mongod --repair'), mode: { kind: 'replicated-job' } };
+  assert.equal(heirOf(specOf('shop_db', 'mongo'), [job], []), undefined);
 });
 
 test("a job's first task waits for the former writer of its node's volume on shared storage", () => {
