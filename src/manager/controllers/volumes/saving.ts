@@ -67,14 +67,14 @@ export async function backUp(run: Run): Promise<void> {
 }
 
 /** Before the capture, because a deployment may replace the services during a long upload. */
-async function saveServices({ dependencies, operation, signal }: Run): Promise<void> {
+async function saveVersions({ dependencies, operation, signal }: Run): Promise<void> {
   const plan = (): Action[] => planUnrecorded(dependencies, operation);
   if (plan().length > 0) await dependencies.withLocks('all', () => commitWhole(dependencies, plan(), signal));
 }
 
 async function takeBackups(run: Run): Promise<void> {
   const { view, operation } = run;
-  await saveServices(run);
+  await saveVersions(run);
   // Read once, since the policy may change meanwhile.
   const targets = new Map(
     run.volumes.map((one) => [one.id, operation.target ?? policyOf(view, one)?.backup?.to]),

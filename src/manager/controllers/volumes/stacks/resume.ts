@@ -67,7 +67,7 @@ export function planResume(context: DeploymentContext, { stack, whole }: VolumeO
     if (service.launch !== undefined || (revision === undefined && isChanging(service))) continue;
     const next = isOneOff(service.spec)
       ? { ...service, pendingDelete: true }
-      : settled(view, service, revision !== undefined);
+      : settled(view, service, revision);
     builder.actions.push(put('service', next));
     dropWaitingTasks(builder, view, next);
     const saved = revision?.backup?.services.find(({ name }) => name === next.spec.name);
@@ -83,7 +83,7 @@ function isChanging({ dependencyStatus, canaryStatus, updateStatus }: Service): 
 }
 
 /** The service as if it were new, so that it starts after its dependencies. */
-function settled(view: StateView, service: Service, isReturn: boolean): Service {
+function settled(view: StateView, service: Service, restored: StoredRevision | undefined): Service {
   if (service.pendingDelete) return service;
   const {
     updateStatus: _update,
@@ -94,16 +94,18 @@ function settled(view: StateView, service: Service, isReturn: boolean): Service 
     previousSpecVersion: _version,
     ...plain
   } = service;
-  return holdStart(isReturn ? { ...plain, ...keptTarget(view, service) } : service);
+  return holdStart(restored ? { ...plain, ...keptTarget(view, service, restored) } : service);
 }
 
-/** A service whose version the restore does not replace keeps the target of `service rollback`. */
+/** A service keeps the target of `service rollback` unless it has had another version since the restored revision. */
 function keptTarget(
   view: StateView,
   { id, spec }: Service,
+  { meta }: StoredRevision,
 ): Pick<Service, 'previousSpec' | 'previousSpecVersion'> {
   const before = view.get('service', id);
   if (before === undefined || !isSameVersion(before.spec.task, spec.task)) return {};
+  if ((before.updateStatus?.startedAt ?? 0) > meta.createdAt) return {};
   return compact({ previousSpec: before.previousSpec, previousSpecVersion: before.previousSpecVersion });
 }
 

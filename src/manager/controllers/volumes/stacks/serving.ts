@@ -24,6 +24,7 @@ export function servingVersions(
   const found = new Set(
     services.filter((one) => servesPreviousSpec(one, view.tasksOfService(one.id), nowMs)),
   );
+  const asked = new Set<Service>();
   for (const service of found) {
     const back = startRollback(service, nowMs, defaultTarget(view));
     if (!back.ok) continue;
@@ -32,7 +33,9 @@ export function servingVersions(
     // A migration that has not completed would keep the service from starting.
     for (const { service: needed, condition } of dependsOn) {
       const one = condition === 'completed' && services.find(({ spec }) => spec.name === needed);
-      if (one && !hasCompleted(view, one, nowMs)) found.add(one);
+      if (!one || asked.has(one)) continue;
+      asked.add(one);
+      if (!hasCompleted(view, one, nowMs)) found.add(one);
     }
   }
   return versions;

@@ -28,7 +28,14 @@ export function planUnrecorded(context: DeploymentContext, { id, stack, partOf }
   const deployed = deployedServices(objectsOf(view, stack));
   const serving = servingVersions(view, stack, deployed, context.nowMs());
   if (serving.size === 0 && hasVersionsOf(view, current, deployed)) return [];
-  return saveRevision(context, stack, 0, { id, backupIds: [], services: [] }, serving);
+  // It differs from the history only in its versions. A restore of anything less would remove or stop a service.
+  const versions = new Map<string, Service>();
+  for (const { name, mode } of servicesOf(view, current)) {
+    const service = serving.get(name) ?? deployed.find(({ spec }) => spec.name === name);
+    if (service === undefined) return [];
+    versions.set(name, { ...service, spec: { ...service.spec, mode } });
+  }
+  return saveRevision(context, stack, 0, { id, backupIds: [], services: [] }, versions);
 }
 
 function hasVersionsOf(view: StateView, revision: StoredRevision, services: readonly Service[]): boolean {

@@ -759,3 +759,42 @@ test('scheduled backups during a paused update bring back the version that serve
     assert.equal(site.running(), `${OLD} web:1=`);
   }
 });
+
+test('a restore keeps the database whose last backup was taken at its removal', async () => {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  await backUpOnSchedule(site);
+  await typeAt(site, 'swarmd service update --detach --env-add DEBUG=1 shop_web');
+  await site.pass(30_000, 6_000);
+  await typeAt(site, 'swarmd service rm shop_db');
+  await site.pass(60_000, 6_000);
+  await site.release(1, 'bad');
+  await site.restore();
+  await site.pass(30_000, 6_000);
+  assert.equal(site.running(), OLD);
+});
+
+test('scheduled backups bring back a service that was updated and scaled to 0 by hand', async () => {
+  const site = await Site.open();
+  site.cluster.apply([{ kind: 'raise-level', level: LEVEL_0_5 }]);
+  await typeAt(site, 'swarmd service update --detach --env-add DEBUG=1 shop_web');
+  await typeAt(site, 'swarmd service scale --detach shop_web=0');
+  await site.pass(30_000, 6_000);
+  await backUpOnSchedule(site);
+  await typeAt(site, 'swarmd service rm shop_web');
+  await site.call('stack.apply', { ...target('services: {x: {image: "x:1"}}'), prune: false, digest: null });
+  await site.pass(30_000, 6_000);
+  await site.restore();
+  await site.pass(30_000, 6_000);
+  assert.equal(site.running(), OLD);
+});
+
+test('a release that was rolled back is no rollback target after a restore from before it', async () => {
+  const site = await Site.open();
+  await site.backUp();
+  await site.release(2, 'new');
+  await site.call('stack.apply', { stack: 'shop', definition: null, revision: 1, prune: true, digest: null });
+  await site.pass(30_000, 6_000);
+  await site.restore();
+  assert.equal(site.view.byName('service', 'shop_db').previousSpec, undefined);
+});
