@@ -111,14 +111,21 @@ function verdictOfServices(view: StateView, stack: string, atomic: AtomicDeploym
   return wakeAt === Infinity ? { kind: 'succeeded' } : { kind: 'waiting', wakeAt };
 }
 
-/** A new task that is up, although its node sees that it does not listen where a route leads. */
+/**
+ * A new task that is up, although its node sees that it does not listen where a route leads. While another route works,
+ * only a new port counts, because an older one may have been dead before.
+ */
 function unreachableTask(
   service: Service,
   tasks: readonly Task[],
 ): { readonly problem: string; readonly sinceMs: number } | undefined {
   const routed = taskEndpointSpec(service.spec).routedPorts ?? [];
+  const earlier = (service.previousSpec && taskEndpointSpec(service.previousSpec).routedPorts) ?? [];
   for (const task of tasks) {
-    const fault = task.status.portFaults?.find(({ port, isOnHost }) => routed.includes(port) && !isOnHost);
+    const faults =
+      task.status.portFaults?.filter(({ port, isOnHost }) => routed.includes(port) && !isOnHost) ?? [];
+    const isCutOff = routed.every((port) => faults.some((one) => one.port === port));
+    const fault = faults.find(({ port }) => isCutOff || !earlier.includes(port));
     if (fault === undefined || !isFresh(service, task) || !isActive(task) || !isUp(task)) continue;
     const problem = `its route to port ${fault.port} does not work: ${portFaultText(fault)}`;
     return { problem, sinceMs: task.meta.updatedAt };

@@ -280,3 +280,26 @@ it("ignores a port that no route needs, or that the node's own router reaches", 
   for (const fault of [{ port: 82 }, { isOnHost: true }] as const)
     assert.equal(atomicOf((await routedBadly(fault)).cluster)?.state, 'succeeded');
 });
+
+for (const [ports, state] of [
+  [[81], 'succeeded'],
+  [[80, 81], 'rolled-back'],
+] as const)
+  it(`a release with two unchanged routes, of which those to ${ports.join(' and ')} are dead: ${state}`, async () => {
+    const cluster = new StackCluster(LEVEL_0_3);
+    const file = (version: number) =>
+      target(
+        `services: {web: {image: "web:${version}", x-routes: ["http://a.test=80", "http://b.test=81"]}}`,
+      );
+    await cluster.elect();
+    await cluster.apply(file(1));
+    await cluster.run(2);
+    await cluster.apply(file(2), { atomicTimeoutMs: 600_000 });
+    await cluster.run(3);
+    const { id, nodeId, status } = cluster.store.all('task').find(isUp) ?? assert.fail();
+    const portFaults = ports.map((port) => ({ port, cause: 'wrong-port', listensOn: ['0.0.0.0:82'] }));
+    cluster.log.apply([{ kind: 'report-task', id, nodeId, status: { ...status, portFaults } }]);
+    await cluster.run(10);
+    await cluster.skip(120);
+    assert.equal(atomicOf(cluster)?.state, state);
+  });

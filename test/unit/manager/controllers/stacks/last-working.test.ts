@@ -180,19 +180,28 @@ async function releaseWithJob(shop: Shop, job: number, version: number, more = {
   await shop.run(30);
 }
 
-for (const [name, second, third] of [
-  ['with their dependant', 2, 3],
-  ['alone', 1, 1],
-] as const)
-  test(`an atomic deployment goes back past two jobs that failed to migrate, ${name}`, async () => {
-    const shop = new Shop(LEVEL_0_5);
-    await shop.elect();
-    await releaseWithJob(shop, 1, 1);
-    await releaseWithJob(shop, -2, second);
-    await releaseWithJob(shop, -3, third, { atomicTimeoutMs: 60_000 });
-    assert.deepEqual(shop.service('shop_migrate').spec.task.container.args, ['v1']);
-    assert.equal(shop.service('shop_web').spec.task.container.image, 'web:1');
-  });
+test('an atomic deployment goes back past two jobs that failed to migrate', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  await shop.elect();
+  await releaseWithJob(shop, 1, 1);
+  await releaseWithJob(shop, -2, 2);
+  await releaseWithJob(shop, -3, 3, { atomicTimeoutMs: 60_000 });
+  assert.deepEqual(shop.service('shop_migrate').spec.task.container.args, ['v1']);
+  assert.equal(shop.service('shop_web').spec.task.container.image, 'web:1');
+});
+
+test('an atomic deployment does not go back past a job that migrated alone, and failed in a later run', async () => {
+  const shop = new Shop(LEVEL_0_5);
+  await shop.elect();
+  for (const job of [1, 2]) await releaseWithJob(shop, job, 1);
+  const { id } = shop.service('shop_migrate');
+  shop.crashes = ({ serviceId }) => serviceId === id;
+  await shop.update('shop_migrate', (spec) => spec);
+  await shop.run(20);
+  shop.crashes = () => false;
+  await releaseWithJob(shop, -3, 1, { atomicTimeoutMs: 60_000 });
+  assert.deepEqual(shop.service('shop_migrate').spec.task.container.args, ['v2']);
+});
 
 test('a job that has migrated is no failure if it fails when it runs again', async () => {
   const shop = new Shop(LEVEL_0_5);
