@@ -29,7 +29,7 @@ export interface VolumeView {
   /** The nodes that have it: all if it was asked for by name or with `allNodes`, otherwise the first few. */
   readonly nodeIds: readonly string[];
   readonly nodes: number;
-  /** How many replicas would wait for their data in it, even without a required affinity. Absent if none. */
+  /** How many replicas have required data in it, whatever their affinity is now. Absent if none. */
   readonly requiredReplicas?: number;
   /** For each node on which it has a policy or had an operation, also if only backups are left. */
   readonly managed?: readonly ManagedVolumeView[];

@@ -44,7 +44,9 @@ export async function warnOfLeftPaths(
   );
   if (!dataOf(created).some(isPath) || !(await clusterSupports(cluster.api, 'formerUses'))) return;
   if (!(await mayCall(cluster.api, 'volume.inventory'))) return;
-  const { formerUses = [] } = await cluster.api.call('volume.inventory', { stack, volumes: [], images: [] });
+  // A warning is not worth a failed deployment.
+  const query = { stack, volumes: [], images: [] };
+  const { formerUses = [] } = (await cluster.api.call('volume.inventory', query).catch(() => null)) ?? {};
   const mounted = mountedSources(services);
   for (const spec of created) {
     const own = formerUses.filter(({ service, name }) => service === spec.name && isPath(name));

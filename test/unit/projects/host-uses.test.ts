@@ -44,6 +44,25 @@ test("a service's last host paths count, while they have files and until down -v
   assert.deepEqual(await uses(), []);
 });
 
+test("a stack's later record outdates another node's, and a task that runs once leaves none", async (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'swarmd-host-uses-'));
+  t.after(() => rmSync(root, { recursive: true }));
+  const start = (node: string, createdAt: number, name: string, keys: string) => {
+    const [spec] = load(`services: {${name}: {image: pg, ${keys}}}`, { stack: 'shop' }).services;
+    const task = { id: 't', meta: { createdAt }, serviceAnnotations: spec, spec: spec.task };
+    return recordHostUses(join(root, node), task as never);
+  };
+  await start('a', 1, 'db', 'volumes: [/srv/pg:/data]');
+  await start('b', 2, 'db', 'volumes: []');
+  await start('b', 3, 'job', 'volumes: [/srv/pg:/data], deploy: {restart_policy: {condition: none}}');
+  const reports = await Promise.all(
+    ['a', 'b'].map((node) => hostUses(join(root, node), 'shop', async () => [])),
+  );
+  assert.equal(reports.flat().length, 2);
+  const nodes = reports.map((one) => ({ hostUses: one }));
+  assert.deepEqual(formerUsesOf(new StackCluster(SUPPORTED_FEATURE_LEVEL).store, 'shop', nodes), []);
+});
+
 test('from another machine, a path is empty only if each node that answers says so', () => {
   const verdict = (...answers) =>
     isVacantEverywhere({ nodes: answers.map((vacantPaths) => ({ isCurrent: true, vacantPaths })) }, '/srv');

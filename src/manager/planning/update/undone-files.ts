@@ -81,7 +81,7 @@ function keptBindWarnings(restored: readonly ServiceSpec[], undone: () => Servic
       .filter((was) => latest.get(name)?.some((is) => isEdit(was, is)))
       .map(
         ({ target, home }) =>
-          `the rollback does not restore ${target} of ${name}: on node ${home.hostname}, the service binds your own files. Undo your edit there, and run "swarmd up"`,
+          `the rollback does not restore ${target} of ${name} on node ${home.hostname}, where the service binds your own files. Undo your edit there, and run "swarmd up"`,
       ),
   );
 }

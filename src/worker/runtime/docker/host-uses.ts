@@ -7,7 +7,7 @@ import { STACK_LABEL, type Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/stack/one-off.ts';
 import type { HostUses } from '../../../model/stack/project.ts';
 import { dataUses } from '../../../model/volumes/data-use.ts';
-import { traitsOf } from '../../../model/workload/traits.ts';
+import { formatOfTask, isComposeFormat } from '../../../model/workload/format-advice.ts';
 
 const directoryOf = (dataDir: string, stack: string): string =>
   join(dataDir, 'host-uses', hash('sha256', stack));
@@ -15,8 +15,8 @@ const fileOf = (dataDir: string, stack: string, service: string): string =>
   join(directoryOf(dataDir, stack), `${hash('sha256', service)}.json`);
 
 /**
- * A project's service has a record also without host paths, since that outdates those on other nodes. Other services
- * then have none, because each job of Kubernetes would leave a file.
+ * Also without host paths, since this record outdates those on other nodes. The jobs of Kubernetes and of frameworks
+ * have ever new names, so they get none.
  */
 export async function recordHostUses(
   dataDir: string,
@@ -24,15 +24,15 @@ export async function recordHostUses(
 ): Promise<void> {
   const { name: service, labels } = serviceAnnotations;
   const stack = labels[STACK_LABEL];
-  if (stack === undefined || isOneOff(serviceAnnotations)) return;
+  const format = formatOfTask({ serviceAnnotations, spec });
+  const mayBeLaunch = format === 'stack' && spec.restart.condition === 'none';
+  if (stack === undefined || !isComposeFormat(format) || mayBeLaunch || isOneOff(serviceAnnotations)) return;
   const paths = [...dataUses({ task: spec })].flatMap(([name, use]) =>
     name.startsWith('/') ? { name, use } : [],
   );
   const uses: HostUses = { service, createdAt: meta.createdAt, paths };
   const path = fileOf(dataDir, stack, service);
   try {
-    if (paths.length === 0 && !traitsOf(serviceAnnotations).isCheckedForRenames)
-      return await rm(path, { force: true });
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
     // Tasks are created concurrently, so each has its own temporary file.
     await writeFile(`${path}.${id}`, JSON.stringify(uses));
@@ -63,8 +63,9 @@ export async function hostUses(
   vacantAmong: (paths: readonly string[]) => Promise<readonly string[]>,
 ): Promise<HostUses[]> {
   const records = await recordsOf(dataDir, stack);
-  const vacant = await vacantAmong(records.flatMap(({ paths }) => paths.map(({ name }) => name)));
-  return records.map((one) => ({ ...one, paths: one.paths.filter(({ name }) => !vacant.includes(name)) }));
+  const names = new Set(records.flatMap(({ paths }) => paths.map(({ name }) => name)));
+  const vacant = new Set(await vacantAmong([...names]));
+  return records.map((one) => ({ ...one, paths: one.paths.filter(({ name }) => !vacant.has(name)) }));
 }
 
 /** `down -v` leaves host paths, but its deletion of the logs tells that the user has given the data up. Never rejects. */

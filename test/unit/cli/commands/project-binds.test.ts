@@ -807,7 +807,7 @@ for (const command of ['stack rollback --detach shop', 'service rollback --detac
     write({ 'a.conf': 'two' });
     await upLocally({ web: { volumes, image: 'y' } });
     const { stderr } = await cli.run(...command.split(' '));
-    assert.match(stderr, /does not restore \/etc\/a\.conf of shop_web: on node vm,/);
+    assert.match(stderr, /does not restore \/etc\/a\.conf of shop_web on node vm,/);
     assert.doesNotMatch(stderr, /b\.conf/);
   });
 
