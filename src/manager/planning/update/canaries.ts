@@ -76,7 +76,11 @@ function planService(builder: PlanBuilder, view: StateView, service: Service, ca
   const isWaiting = update.state === 'paused' || service.dependencyStatus?.hold !== undefined;
   const stopped = isWaiting ? service : afterFailures(builder, view, service, update, active);
   if (stopped !== null) {
-    for (const task of active) if (needsReplacement(view, task)) stopTask(builder, view, task, 'surplus');
+    for (const task of active) {
+      const cause = restartCause(view, task);
+      // It may be the only task of its slot that works, so a drain must ask the budget.
+      if (cause !== null) stopTask(builder, view, task, cause === 'drain' ? cause : 'surplus');
+    }
     if (stopped === service) return;
     updateService(builder, awaitsPromotion(stopped) ? { ...stopped, canaryStatus: starting } : stopped);
     return;

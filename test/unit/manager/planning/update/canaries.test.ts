@@ -290,3 +290,18 @@ test('under random changes and faults, only canaries run an unpromoted spec, and
     );
   }
 });
+
+test('a drain asks the budget before it stops the canary of a paused trial', () => {
+  for (const maxUnavailable of [0, 3]) {
+    const cluster = withCanaries();
+    cluster.update((spec) => ({ ...spec, disruptionBudget: { maxUnavailable } }));
+    cluster.advance(MINUTE_MS);
+    const { updateStatus = assert.fail(), ...service } = cluster.service();
+    cluster.setService({ ...service, updateStatus: { ...updateStatus, state: 'paused' } });
+    cluster.fate = (task) => (imageOf(task) === 'app' ? 'rejected' : 'run');
+    for (const task of tasksOf(cluster, 'app')) cluster.report(task, 'failed');
+    cluster.setNode(tasksOf(cluster, 'v2')[0]?.nodeId ?? assert.fail(), 'ready', 'drain');
+    cluster.advance(MINUTE_MS);
+    assert.equal(images(cluster), maxUnavailable === 0 ? 'v2' : '');
+  }
+});
