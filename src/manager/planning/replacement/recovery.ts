@@ -77,11 +77,11 @@ export function planRecovery(view: StateView, context: PlanContext): Plan {
   const slowest = slowestToStop(view);
   const endMs = endOf(view, slowest, since, context);
   if (absent === undefined && context.nowMs < endMs) return { ...emptyPlan, wakeAt: endMs };
-  const left = suspects(view, absent).filter((node) => clearAt(node, slowest) > context.nowMs);
+  const left = suspects(view, absent).filter((node) => clearAt(node, slowest, context) > context.nowMs);
   if (left.length === 0) return write(recovered);
   if (left.length !== absent?.length)
     return write({ ...cluster, recovery: { since, absent: left.map(({ id }) => id).sort() } });
-  const wakeAt = Math.min(...left.map((node) => clearAt(node, slowest)));
+  const wakeAt = Math.min(...left.map((node) => clearAt(node, slowest, context)));
   return wakeAt < Infinity ? { ...emptyPlan, wakeAt } : emptyPlan;
 }
 
@@ -94,8 +94,9 @@ function slowestToStop(view: StateView): TaskSpec {
 }
 
 /** When the node has stopped an unknown task with this spec; Infinity until it reconnects. */
-function clearAt(node: ClusterNode, spec: TaskSpec): number {
-  return isNodeReady(node) ? stateSince(node) + stopTimeMs(spec) + FENCE_MARGIN_MS : Infinity;
+function clearAt(node: ClusterNode, spec: TaskSpec, time: PlanTime): number {
+  const periodMs = stopTimeMs(spec) + FENCE_MARGIN_MS;
+  return isNodeReady(node) ? surelyDueAt(stateSince(node), periodMs, time) : Infinity;
 }
 
 function suspects(view: StateView, absent: readonly string[] | undefined): ClusterNode[] {

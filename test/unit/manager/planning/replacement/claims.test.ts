@@ -489,6 +489,17 @@ it('a recovered cluster gives nodes time to stop unknown tasks with a stable ide
   assert.equal(cluster.up().length, 1);
 });
 
+it('a recovery does not wait for a clock that was set back', () => {
+  const cluster = currentCluster();
+  recover(cluster);
+  cluster.setNode('n2', 'down', 'active');
+  cluster.advance(60_000);
+  cluster.setNode('n2', 'ready', 'active');
+  cluster.jump(-3_600_000);
+  cluster.advance(60_000);
+  assert.equal(cluster.store.all('cluster')[0]?.recovery, undefined);
+});
+
 for (const [name, spec] of Object.entries({
   'a volume that it can reach': member,
   'a fence that it cannot enforce': fenced,
