@@ -10,6 +10,7 @@ import type { Task } from '../../../model/objects.ts';
 import { foundNoNode, holdsPlace, isDesired } from '../../../model/task-state.ts';
 import { newMemo } from '../../state/memo.ts';
 import type { PlanTime } from '../../state/planner.ts';
+import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
 import { preparePipeline } from './pipeline.ts';
 import { clusterUsage } from './usage.ts';
@@ -59,7 +60,7 @@ function findReplaced(view: StateView, serviceId: ServiceId): Task[] {
 
 /**
  * Whether a node passes the filters for `task`.
- * @param gone a task that was tentatively displaced. Only the nodes that this can affect are tried.
+ * @param gone a task whose place is in question. Only the nodes that its leaving can affect are tried.
  */
 export function fitsNow(view: StateView, task: Task, time: PlanTime, gone?: Task): boolean {
   const usage = view.derived(clusterUsage);
@@ -77,12 +78,14 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, time: 
   const usage = view.derived(clusterUsage);
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
+  // Room on another node is of no use to a task that must stay with its sharers or its provider.
+  const isTied = view.derived(sharerIndex).includesTask(task);
   return (
     usage.attempt(() => {
       usage.displace(home, old);
       return fitsNow(view, task, time, old);
     }) &&
     // The task's error may be older than the room that another task has just left.
-    !fitsNow(view, task, time)
+    !fitsNow(view, task, time, isTied ? old : undefined)
   );
 }
