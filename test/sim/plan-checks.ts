@@ -35,6 +35,7 @@ import {
   awaitsRemoval,
   decidingServices,
   drainBlocker,
+  followsDependant,
   graceCuts,
   graceEnd,
   graceLimit,
@@ -164,8 +165,12 @@ export class PlanChecks {
       // A later planner of this plan may have ended what held the task when its turn came.
       const earlier = before.tasks.find(({ id }) => id === task.id);
       const blocker = drainBlocker(after, task) ?? (earlier && drainBlocker(before, earlier));
+      const excuses = {
+        'drain.planInTurns': isDeferred(task),
+        'drain.removedWithDependant': followsDependant(after, task),
+      };
       if (blocker) this.seen['check.drainHeld']++;
-      else if (!this.#exemptions.apply({ 'drain.planInTurns': isDeferred(task) }))
+      else if (!this.#exemptions.apply(excuses))
         this.#violation(`drain: nothing holds ${nameOf(task)} on its drained node`);
     }
   }

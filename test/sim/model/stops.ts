@@ -107,6 +107,15 @@ export function awaitsRemoval(state: State, task: Task): boolean {
   return service?.pendingDelete === true && dependantTasks(state, service).some(isPlaced);
 }
 
+/** Whether it waits for a removed dependant without placed tasks, which the next plans delete. */
+export function followsDependant(state: State, task: Task): boolean {
+  const service = serviceOf(state, task);
+  return (
+    service?.pendingDelete === true &&
+    dependantTasks(state, service).some(({ desiredState }) => desiredState === 'remove')
+  );
+}
+
 function dependantTasks(state: State, { spec: { name } }: Service): Task[] {
   return state.tasks.filter(
     (task) =>
