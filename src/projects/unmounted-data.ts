@@ -1,5 +1,6 @@
 /** Finds the data that a service would no longer have at its path, after a deleted or mistyped line. */
 import { hasRepositoryOf, leftTargets, marksOf, tagOf, useOf } from '../model/volumes/data-use.ts';
+import { shiftedText } from '../stacks/plan/left-mounts.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
 import { isDeclaredVolume } from '../stacks/plan/renames.ts';
@@ -17,7 +18,7 @@ import {
 
 interface Unmounted extends FormerData {
   readonly target: string;
-  /** Where the service has the data now, if anywhere. */
+  /** Where the service has the data now, if anywhere. It is `target` if only the subpath has changed. */
   readonly newTarget: string | undefined;
 }
 
@@ -37,7 +38,10 @@ export function unmountedData(facts: RiskFacts): Findings {
     } else if (correctsPath(facts, one)) continue;
     else if (mayBeMeant(facts, one)) found.warnings.push(textOf(facts, one));
     else {
-      const way = newTarget ? `if ${newTarget} is right, first deploy it at both paths` : START_EMPTY;
+      const way =
+        newTarget && newTarget !== one.target
+          ? `if ${newTarget} is right, first deploy it at both paths`
+          : START_EMPTY;
       found.errors.push(`${textOf(facts, one)}; ${way}`);
     }
   }
@@ -46,8 +50,12 @@ export function unmountedData(facts: RiskFacts): Findings {
 
 function unmountedOf(former: FormerData): Unmounted[] {
   const { spec, data, use } = former;
-  const newTarget = useOf(spec, data)?.targets[0];
-  return leftTargets(spec, data, use).map((target) => ({ ...former, target, newTarget }));
+  const now = useOf(spec, data)?.targets ?? [];
+  return leftTargets(spec, data, use).map((target) => ({
+    ...former,
+    target,
+    newTarget: now.includes(target) ? target : now[0],
+  }));
 }
 
 /** A service with another image has other needs, unless it still mounts the database. */
@@ -55,7 +63,8 @@ function mayNeedData(facts: RiskFacts, { spec, data, use, newTarget }: Unmounted
   return hasRepositoryOf(spec, use.image) || (newTarget !== undefined && isDatabase(facts, data));
 }
 
-function textOf(facts: RiskFacts, { spec, service, data, target }: Unmounted): string {
+function textOf(facts: RiskFacts, { spec, service, data, target, newTarget }: Unmounted): string {
+  if (newTarget === target) return `${spec.name} would get ${shiftedText(data, target)}`;
   const place = `${formerPath(facts, data) ?? `volume ${data}`} at ${target}`;
   return service === spec.name
     ? `${service} would no longer have ${place}. If it needs that data, mount it there again`

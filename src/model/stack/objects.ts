@@ -68,6 +68,8 @@ export interface FormerOrigin extends DeployedFrom {
 export interface DataUse {
   /** The paths in its containers. */
   readonly targets: readonly string[];
+  /** By target, where it mounts only a part of a declared volume. */
+  readonly subpaths?: Readonly<Record<string, string>>;
   readonly image: string;
   /** A mark of its command, without the options of the image's own program or of a subcommand. */
   readonly command: string;

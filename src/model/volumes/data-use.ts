@@ -7,9 +7,9 @@ import { allMounts } from '../pod.ts';
 import type { ServiceSpec } from '../spec.ts';
 import type { DataUse } from '../stack/objects.ts';
 import { isJob } from '../workload/service-mode.ts';
-import { asVolumes } from './directories.ts';
+import { asVolumes, isProjectPathName } from './directories.ts';
 import { mountPath } from './mount-digest.ts';
-import { isAnonymousVolume, isNamedVolume } from './mounts.ts';
+import { classifyMount, isAnonymousVolume, isNamedVolume } from './mounts.ts';
 import { writtenPath } from './written-data.ts';
 
 type HasTask = Pick<ServiceSpec, 'task'>;
@@ -77,7 +77,16 @@ function startsServerOf(image: string, [first = '-', second = '-']: readonly str
 export function useOf(spec: HasTask, data: string): DataUse | undefined {
   const targets = [...dataByTarget(spec)].flatMap(([target, one]) => (one === data ? target : []));
   if (targets.length === 0) return undefined;
-  return { targets, image: spec.task.container.image, ...marksOf(spec) };
+  return { targets, ...subpathsOf(spec, data), image: spec.task.container.image, ...marksOf(spec) };
+}
+
+/** The subpaths of a project's own files are left out, because swarmd chooses them. */
+function subpathsOf({ task }: HasTask, data: string): Pick<DataUse, 'subpaths'> {
+  const entries = allMounts(task).flatMap(({ source, target, volume }) => {
+    const subpath = source === data && mountPath(volume?.subpath ?? '').slice(1);
+    return subpath ? [[mountPath(target), subpath] as const] : [];
+  });
+  return entries.length === 0 || isProjectPathName(data) ? {} : { subpaths: Object.fromEntries(entries) };
 }
 
 /** By data, for all that the service writes. */
@@ -131,8 +140,14 @@ export function coveredPaths({ task }: ServiceSpec): string[] {
   return allMounts(task).flatMap((one) => (isAnonymousVolume(one) ? [] : mountPath(one.target)));
 }
 
-/** The earlier paths of the data at which the service now has nothing. None if it keeps the data at one of them. */
-export function leftTargets(spec: ServiceSpec, data: string, { targets }: DataUse): string[] {
-  if (useOf(spec, data)?.targets.some((path) => targets.includes(path))) return [];
-  return targets.filter((target) => !coveredPaths(spec).includes(target));
+/**
+ * The earlier paths of the data at which the service now has nothing that lasts: no mount, or one such as a tmpfs. If it
+ * keeps the data at one of them, only the paths at which it gets another subpath.
+ */
+export function leftTargets(spec: ServiceSpec, data: string, { targets, subpaths }: DataUse): string[] {
+  const now = useOf(spec, data);
+  const kept = targets.filter((target) => now?.targets.includes(target));
+  if (kept.length > 0) return kept.filter((target) => now?.subpaths?.[target] !== subpaths?.[target]);
+  const lasting = allMounts(spec.task).filter((one) => classifyMount(one).lifetime === 'unlimited');
+  return targets.filter((target) => lasting.every((one) => mountPath(one.target) !== target));
 }

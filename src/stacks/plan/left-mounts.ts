@@ -9,13 +9,20 @@ export interface Left {
   readonly before: string;
   /** What the service has at that path now, if anything. */
   readonly after?: string;
+  /** It still has the volume at that path, but with another subpath. */
+  readonly isShifted?: boolean;
 }
 
 export function isPath(data: string): boolean {
   return data.startsWith('/');
 }
 
-export function leftText({ service, target, before, after }: Left): string {
+export function shiftedText(volume: string, target: string): string {
+  return `another subpath of volume ${volume} at ${target}. If it needs the earlier files, mount the volume as before`;
+}
+
+export function leftText({ service, target, before, after, isShifted }: Left): string {
+  if (isShifted) return `${service} gets ${shiftedText(before, target)}`;
   const named = (data: string): string => (isPath(data) ? data : `volume ${data}`);
   if (after === undefined)
     return `${service} no longer has ${named(before)} at ${target}. If it needs that data, mount it there again`;
@@ -41,6 +48,11 @@ export function unmounted(spec: ServiceSpec, uses: ReadonlyMap<string, DataUse>)
   return [...uses]
     .filter(([, use]) => hasRepositoryOf(spec, use.image))
     .flatMap(([before, use]) =>
-      leftTargets(spec, before, use).map((target) => ({ service: spec.name, target, before })),
+      leftTargets(spec, before, use).map((target) => ({
+        service: spec.name,
+        target,
+        before,
+        isShifted: dataByTarget(spec).get(target) === before,
+      })),
     );
 }

@@ -109,6 +109,28 @@ for (const isDown of [false, true])
     assert.equal(after(`${DB}, ${DUMP}`), '');
   });
 
+for (const isDown of [false, true])
+  test(`neither a tmpfs nor another subpath takes the place of a database${isDown ? ' after down' : ''}`, () => {
+    const db = (subpath: string, keys = ''): string =>
+      `db: {image: pg:1, volumes: [{type: volume, source: data, target: /data, volume: {subpath: ${subpath}}}], ${keys}}`;
+    const after = (before: string, next: string): string => verdict(before, next, { isDown });
+    const empty = 'deploy: {placement: {x-volume-affinity: preferred}}';
+    assert.match(
+      after(DB, 'db: {image: pg:1, tmpfs: [/data]}'),
+      /^refused: shop_db would no longer have volume shop_data at \/data\..*preferred.*$/,
+    );
+    const shifted =
+      /^refused: shop_db would get another subpath of volume shop_data at \/data\..*preferred.*$/;
+    assert.match(after(DB, db('pg')), shifted);
+    assert.match(after(db('pg'), DB), shifted);
+    assert.match(after(db('pg'), db('gp')), shifted);
+    assert.match(after(DB, db('pg').replace('db:', 'pg:')), /^refused: shop_pg would get another subpath/);
+    assert.match(after(DB, db('pg', 'environment: [PGDATA=/data/18]')), /^warned/);
+    assert.equal(after(db('pg'), db('./pg/', 'tmpfs: [/tmp]')), '');
+    assert.equal(after(DB, db('pg', empty)), '');
+    assert.equal(after(DB, `db: {image: pg:1, tmpfs: [/data], ${empty}}`), '');
+  });
+
 test('a second file may add a service that has the running database at another path', () => {
   assert.equal(verdict(DB, DUMP), '');
 });

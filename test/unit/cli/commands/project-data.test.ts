@@ -1423,6 +1423,31 @@ test('stack deploy warns of a volume that is no longer at its path', async (t) =
   assert.match(await deploy({ volumes: ['/srv/gp:/date'] }), /no longer has \/srv\/gp at \/data/);
 });
 
+test('so it does of a tmpfs or another subpath in its place, also after stack rm', async (t) => {
+  const { cli, store, write, run, start, deploy } = await site(t);
+  for (const node of [...store.all('node')]) {
+    const object = { ...node, description: { ...node.description, engineVersion: '28.0.0' } };
+    cli.node.log.apply([{ kind: 'update', table: 'node', object, expect: node.meta.version }]);
+  }
+  const at = (subpath: string) => ({
+    volumes: [{ type: 'volume', source: 'data', target: '/data', volume: { subpath } }],
+  });
+  const plan = (db: object): Promise<string> => {
+    write({ db });
+    return run(0, 'stack', 'deploy', '--dry-run', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop');
+  };
+  write({ db: at('pg') });
+  await deploy();
+  start();
+  for (const isRemoved of [false, true]) {
+    if (isRemoved) await run(0, 'stack', 'rm', '--detach', 'shop');
+    start();
+    assert.doesNotMatch(await plan(at('pg')), /no longer|another subpath/);
+    assert.match(await plan(DATA), /shop_db gets another subpath of volume shop_data at \/data/);
+    assert.match(await plan({ tmpfs: ['/data'] }), /shop_db no longer has volume shop_data at \/data/);
+  }
+});
+
 test('so it does after stack rm, and of a renamed volume', async (t) => {
   const { write, run, start } = await site(t);
   const deploy = ['stack', 'deploy', '--resolve-image', 'never', '-c', 'compose.yaml', 'shop'];
