@@ -30,6 +30,7 @@ import { asStorable } from '../planning/update/storable.ts';
 import { startedAgain } from '../controllers/stacks/retries.ts';
 import { requireFreePorts, requireNoCycle } from '../admission/service-conflicts.ts';
 import { withUpdater } from '../admission/spec-checks.ts';
+import { takenVolumeWarnings } from '../controllers/stacks/left-volumes.ts';
 import { leftAnonymousWarnings } from '../planning/update/anonymous-warnings.ts';
 import { serviceStopWarnings } from '../planning/forecast/stop-warnings.ts';
 import { hostnameWarnings } from '../planning/forecast/hostname-warnings.ts';
@@ -340,6 +341,7 @@ async function commitService(
   const warnings = [
     ...serviceStopWarnings(context.view, [service]),
     ...leftAnonymousWarnings(context.view, service),
+    ...(context.view.get('service', service.id) ? takenVolumeWarnings(context.view, [service.spec]) : []),
     ...hostnameWarnings(context.view, [service]),
     ...passthroughWarnings(context.view, [service]),
   ];

@@ -57,7 +57,7 @@ import { higherKeepWarnings, policyWarnings } from '../../planning/update/policy
 import { adoptionWarnings, withKeysAdopted } from '../../../compat/controllers/adopted-keys.ts';
 import { restoredSecurityWarnings } from '../../state/pod-security.ts';
 import { checkoutsAfter } from './checkouts.ts';
-import { leftVolumeWarnings } from './left-volumes.ts';
+import { leftVolumeWarnings, takenVolumeWarnings } from './left-volumes.ts';
 import { stackAction, withRevisions } from './recording.ts';
 import type { DeploymentContext, DeploymentRequest } from './request.ts';
 
@@ -150,9 +150,7 @@ export function prepareDeployment(context: DeploymentContext, request: Deploymen
       ...permitted.warnings,
       ...passthroughWarnings(view, [...written.values()]),
       ...adoptionWarnings(view, written.values()),
-      ...(request.definition === null || request.with
-        ? []
-        : leftVolumeWarnings(view, plan.definition.services)),
+      ...volumeWarnings(view, request, plan.definition),
       ...followWarnings(view, request),
       ...(isFile && request.retry !== true ? pausedUpdateWarnings(plan, retried) : []),
       ...serviceStopWarnings(view, [...written.values()], plan.removed),
@@ -276,6 +274,17 @@ function withRenewals(
 /** A request `with` more is about Kubernetes' objects, whose logins are those of single pods. */
 function loginsFor(view: StateView, request: DeploymentRequest, plan: DeploymentPlan): DeploymentLogins {
   return deploymentLogins(view, request, request.with ? [] : plan.definition.services);
+}
+
+/** A restore brings the data that belongs to its revision. */
+function volumeWarnings(
+  view: StateView,
+  request: DeploymentRequest,
+  { services }: StackDefinition,
+): string[] {
+  if (request.with) return [];
+  if (request.definition !== null) return leftVolumeWarnings(view, services);
+  return request.restored ? [] : takenVolumeWarnings(view, services);
 }
 
 function followWarnings(view: StateView, { stack, isFromSource }: DeploymentRequest): string[] {

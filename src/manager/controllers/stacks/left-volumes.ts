@@ -1,4 +1,4 @@
-/** Warns of a service that a stack's file parts from its volume. `up` has checked for that already. */
+/** Warns of a service that a stack's file, a rollback or an update parts from its volume. */
 import { volumeName } from '../../../model/placement/local-volumes.ts';
 import type { ServiceSpec } from '../../../model/spec.ts';
 import type { DataUse } from '../../../model/stack/objects.ts';
@@ -15,8 +15,22 @@ import { isDeclaredVolume, mountedSources, replacedData } from '../../../stacks/
 import type { StateView } from '../../state/view.ts';
 import { volumeIndex } from '../../state/volume-index.ts';
 
+/** For the services of a file. `up` has checked those of a project already. */
 export function leftVolumeWarnings(view: StateView, services: readonly ServiceSpec[]): string[] {
   const unchecked = services.filter((spec) => !traitsOf(spec).isCheckedForRenames);
+  return leftVolumes(view, services, unchecked).map(leftText);
+}
+
+/** For a rollback or an update of single services. There is no file in which to give a volume its earlier name. */
+export function takenVolumeWarnings(view: StateView, services: readonly ServiceSpec[]): string[] {
+  return leftVolumes(view, services, services).map(({ after: _, ...left }) => leftText(left));
+}
+
+function leftVolumes(
+  view: StateView,
+  services: readonly ServiceSpec[],
+  unchecked: readonly ServiceSpec[],
+): Left[] {
   const deployed = unchecked.flatMap(({ name }) => view.byName('service', name)?.spec ?? []);
   const mounted = mountedSources(services);
   const left: Left[] = [
@@ -29,9 +43,7 @@ export function leftVolumeWarnings(view: StateView, services: readonly ServiceSp
   ].filter(({ before, after }: Left) => after === undefined || isDeclaredVolume(after) || isPath(before));
   if (left.length === 0) return [];
   const used = new Set([...view.all('volume')].filter(({ unused }) => !unused).map(volumeName));
-  return left
-    .filter(({ before, after = '' }) => (used.has(before) || isPath(before)) && !used.has(after))
-    .map(leftText);
+  return left.filter(({ before, after = '' }) => (used.has(before) || isPath(before)) && !used.has(after));
 }
 
 /** How the service had its volumes when it was removed. */

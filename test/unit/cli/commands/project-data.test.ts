@@ -1463,6 +1463,39 @@ test('so it does after stack rm, and of a renamed volume', async (t) => {
   assert.match(await run(0, ...deploy), /gets volume shop_rows at \/data, and its data stays in shop_data/);
 });
 
+for (const way of ['up', 'deploy'] as const)
+  for (const command of [
+    'stack rollback --detach shop',
+    'service rollback --detach shop_db',
+    'service update --detach --mount-rm /data shop_db',
+  ])
+    test(`"${command}" after ${way} warns of the volume that it takes away`, async (t) => {
+      const { write, run, start, [way]: deploy } = await site(t);
+      for (const db of [{ tmpfs: ['/data'] }, DATA]) {
+        write({ db });
+        await deploy();
+        start();
+      }
+      const output = await run(0, ...command.split(' '));
+      assert.equal(output.match(/shop_db no longer has volume shop_data at \/data/g)?.length, 1, output);
+    });
+
+test('a rollback or an update that keeps the volume says nothing of it', async (t) => {
+  const { write, run, start, up } = await site(t);
+  for (const image of ['x:1', 'x:2']) {
+    write({ db: { ...DATA, image } });
+    await up();
+    start();
+  }
+  const update = ['service', 'update', '--detach', 'shop_db'];
+  assert.doesNotMatch(await run(0, 'stack', 'rollback', '--detach', 'shop'), /no longer/);
+  assert.doesNotMatch(await run(0, ...update, '--env-add', 'A=1'), /no longer/);
+  assert.match(
+    await run(0, ...update, '--mount-rm', '/data', '--mount-add', 'source=rows,target=/data'),
+    /shop_db no longer has volume shop_data at \/data/,
+  );
+});
+
 test('after stack rm, the nodes tell how a service had its host paths', async (t) => {
   const { cli, far, write, run, start, deploy } = await site(t, LEVEL_0_5);
   write({ db: { volumes: ['/srv/pg:/data'] } });
