@@ -9,6 +9,7 @@ import { isNodeUp } from '../model/objects.ts';
 import { type ConstraintNode, parseConstraint } from '../model/placement/constraint.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { HOME_LABEL, pinsOf } from '../model/stack/project.ts';
+import { isPlaceholder } from '../model/volumes/databases.ts';
 import { homeAt, pathInside } from '../model/volumes/directories.ts';
 import { toDefinition } from '../stacks/compose/definition.ts';
 import type { StackPlan } from '../stacks/compose/load-stack.ts';
@@ -158,6 +159,13 @@ export async function keepWithData(
     built: builds ? built : [],
     inventory: found,
     isVacant: (path: string) => (isRemote ? isVacantEverywhere(found, path) : isVacant(files, path)),
+    kindOf(path: string) {
+      if (checkout && pathInside(path, checkout.directory) !== null) return 'other';
+      if (isRemote) return undefined;
+      return files.native?.tracked?.(path).some((name) => !isPlaceholder(name))
+        ? 'other'
+        : paths.kindOf(path);
+    },
   };
   const risks = dataRisks(data);
   const rivals = await rivalServers(data, {

@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '../model/spec.ts';
 import { type StackInventory } from '../model/stack/project.ts';
 import { dataByTarget } from '../model/volumes/data-use.ts';
-import { pathInside } from '../model/volumes/directories.ts';
+import { type Directory, pathInside } from '../model/volumes/directories.ts';
 
 export interface RiskFacts {
   readonly stack: string;
@@ -22,6 +22,8 @@ export interface RiskFacts {
   readonly inventory: StackInventory;
   /** Whether a path of the node has no files; undefined if that is unknown from another machine. */
   isVacant(path: string): boolean | undefined;
+  /** What a path of the node is. `other` has no data: the checkout, files in git or a socket. Undefined if unknown. */
+  kindOf?(path: string): 'directory' | 'file' | 'other' | undefined;
 }
 
 /** The path of a key of `dataByTarget`; undefined for a volume. */
@@ -31,13 +33,23 @@ export function pathOf(data: string, services: readonly ServiceSpec[]): string |
     ?.path;
 }
 
-/** The path that the data has had, as deployed or before `down`. */
-export function formerPath(
+/** The directory that the data has been, as deployed or before `down`. */
+export function formerDirectory(
   { deployed, inventory }: Pick<RiskFacts, 'deployed' | 'inventory'>,
   data: string,
+): Directory | undefined {
+  return [
+    ...deployed.flatMap(({ task }) => task.placement.directories ?? []),
+    ...(inventory.directories ?? []).map(({ directory }) => directory),
+  ].find(({ name }) => name === data);
+}
+
+/** The path that the data has had; undefined for a volume. */
+export function formerPath(
+  facts: Pick<RiskFacts, 'deployed' | 'inventory'>,
+  data: string,
 ): string | undefined {
-  const known = inventory.directories?.find(({ directory }) => directory.name === data);
-  return pathOf(data, deployed) ?? known?.directory.path;
+  return data.startsWith('/') ? data : formerDirectory(facts, data)?.path;
 }
 
 /** For two keys of `dataByTarget`: whether `part` is `whole`, or a path in it. */

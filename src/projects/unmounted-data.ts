@@ -1,5 +1,6 @@
 /** Finds the data that a service would no longer have at its path, after a deleted or mistyped line. */
 import { hasRepositoryOf, leftTargets, marksOf, tagOf, useOf } from '../model/volumes/data-use.ts';
+import { isDatabaseFile } from '../model/volumes/databases.ts';
 import { shiftedText } from '../stacks/plan/left-mounts.ts';
 import type { Findings } from '../stacks/plan/project/data-checks.ts';
 import { START_EMPTY } from '../stacks/plan/project/stay-with-data.ts';
@@ -7,6 +8,7 @@ import { isDeclaredVolume } from '../stacks/plan/renames.ts';
 import { anonymousAt, deployedData, type FormerData, removedData, renamedData } from './former-data.ts';
 import {
   dataOf,
+  formerDirectory,
   formerPath,
   isDatabase,
   isHeld,
@@ -33,8 +35,7 @@ export function unmountedData(facts: RiskFacts): Findings {
   for (const one of all) {
     const { data, newTarget } = one;
     if (!isDatabase(facts, data)) {
-      const isLeft = newTarget === undefined && isDeclaredVolume(data) && isHeld(facts, data);
-      if (isLeft && !hasOtherUser(facts, one)) found.warnings.push(textOf(facts, one));
+      if (mayHoldData(facts, data) && !looksMeant(facts, one)) found.warnings.push(textOf(facts, one));
     } else if (correctsPath(facts, one)) continue;
     else if (mayBeMeant(facts, one)) found.warnings.push(textOf(facts, one));
     else {
@@ -77,11 +78,32 @@ function hasOtherUser(facts: RiskFacts, { spec, data }: Unmounted): boolean {
   return [...facts.inventory.shared, ...dataOf(others)].some((one) => isWithin(facts, one, data));
 }
 
-/** The earlier path was the wrong one: the server has made itself a database at the new path. */
-function correctsPath(facts: RiskFacts, { service, newTarget }: Unmounted): boolean {
+/** People bind their source code and their files of settings without `ro`, but keep no data there. */
+function mayHoldData(facts: RiskFacts, data: string): boolean {
+  const path = formerPath(facts, data);
+  if (path === undefined) return isDeclaredVolume(data) && isHeld(facts, data);
+  const kind = formerDirectory(facts, data)?.isFile ? 'file' : facts.kindOf?.(path);
+  if (kind === 'file' ? !isDatabaseFile(path) : kind === 'other') return false;
+  const isOnNode = facts.inventory.nodes.some(({ boundPaths }) => boundPaths?.includes(path));
+  return isOnNode || isHeld(facts, data) || facts.isVacant(path) !== true;
+}
+
+/** For data that is no database: another service keeps it, the settings move with it, or it goes to the image's `VOLUME`. */
+function looksMeant(facts: RiskFacts, unmounted: Unmounted): boolean {
+  const { spec, use, newTarget } = unmounted;
+  if (newTarget === undefined) return hasOtherUser(facts, unmounted);
+  return marksOf(spec).paths !== use.paths || anonymousAtNewPath(facts, unmounted) !== undefined;
+}
+
+function anonymousAtNewPath(facts: RiskFacts, { service, newTarget }: Unmounted): string | undefined {
   const old = facts.deployed.find(({ name }) => name === service);
-  const volume = old && newTarget && anonymousAt(facts, old, newTarget);
-  return Boolean(volume && isDatabase(facts, volume));
+  return old && newTarget ? anonymousAt(facts, old, newTarget) : undefined;
+}
+
+/** The earlier path was the wrong one: the server has made itself a database at the new path. */
+function correctsPath(facts: RiskFacts, unmounted: Unmounted): boolean {
+  const volume = anonymousAtNewPath(facts, unmounted);
+  return volume !== undefined && isDatabase(facts, volume);
 }
 
 /** The service may be no server or a new one, may go on with migrated data, or may expect its data at the new path. */

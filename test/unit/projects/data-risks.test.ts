@@ -131,6 +131,28 @@ for (const isDown of [false, true])
     assert.equal(after(DB, `db: {image: pg:1, tmpfs: [/data], ${empty}}`), '');
   });
 
+for (const isDown of [false, true])
+  test(`other data that leaves its path gets a warning${isDown ? ' after down' : ''}`, () => {
+    const redis = (mount: string, keys = ''): string => `db: {image: redis, volumes: [${mount}], ${keys}}`;
+    const after = (before: string, next: string, more = {}): string =>
+      verdict(before, next, { isDown, databases: [], isVacant: () => false, ...more });
+    const [named, bound] = [redis('data:/data'), redis('/srv/redis:/data')];
+    const lost = /^warned: shop_db would no longer have (volume shop_data|\/srv\/redis) at \/data\..*$/;
+    assert.match(after(named, redis('data:/date')), lost);
+    assert.match(after(`${named}, ${DUMP}`, `${redis('data:/date')}, ${DUMP}`), lost);
+    assert.match(after(bound, redis('/srv/redis:/date')), lost);
+    assert.match(after(bound, redis('')), lost);
+    assert.equal(after(bound, redis(''), { isVacant: () => true }), '');
+    assert.equal(after(named, redis('data:/new', 'command: --dir /new')), '');
+    assert.equal(after(`${named}, ${DUMP}`, `${redis('')}, ${DUMP}`), '');
+    assert.equal(after(redis('/var/run/docker.sock:/s, /srv/conf:/conf:ro'), redis('')), '');
+  });
+
+test('the correction of such a path gets none', () => {
+  const corrected = 'db: {image: pg:1, volumes: [data:/own]}';
+  assert.equal(verdict(DB, corrected, { held: [ANONYMOUS], databases: [] }), '');
+});
+
 test('a second file may add a service that has the running database at another path', () => {
   assert.equal(verdict(DB, DUMP), '');
 });
@@ -196,7 +218,7 @@ test('its path changes with a new version or setting, or in two steps', () => {
 
 test('another volume, or one that another service keeps, may be taken away', () => {
   assert.match(verdict(DB, 'db: {image: pg:1}', { databases: [] }), /^warned/);
-  assert.equal(verdict(DB, 'db: {image: pg:1, volumes: [data:/new]}', { databases: [] }), '');
+  assert.match(verdict(DB, 'db: {image: pg:1, volumes: [data:/new]}', { databases: [] }), /^warned/);
   assert.match(verdict(`${DB}, ${DUMP}`, `${DB}, dump: {image: tar}`), /^warned/);
 });
 

@@ -1,5 +1,6 @@
 /** `up` and `down -v` on two nodes, `vm` and `far`, whose engines are lists in memory. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -1402,6 +1403,33 @@ test('a project behind a link has the name of the link, unless it is deployed un
   }
   cli.cwd = root;
   assert.deepEqual(Array.from(store.all('stack'), ({ id }) => id).sort(), ['current', 'old']);
+});
+
+test('up warns of a deleted bind of data, but not of the checkout or a file of settings', async (t) => {
+  const { cli, write, up, start } = await site(t, LEVEL_0_5);
+  const without = async (bind: string): Promise<string> => {
+    write({ db: { volumes: [bind] } });
+    await up();
+    start();
+    write({ db: {} });
+    return await up();
+  };
+  mkdirSync(join(cli.cwd, 'data'));
+  for (const file of ['data/dump.rdb', 'data/.gitkeep', 'redis.conf', 'app.db'])
+    writeFileSync(join(cli.cwd, file), 'x');
+  assert.match(await without('./data:/data'), /shop_db would no longer have \S+\/data at \/data/);
+  assert.match(await without('./app.db:/app.db'), /would no longer have \S+\/app\.db at/);
+  assert.doesNotMatch(await without('./redis.conf:/redis.conf'), /no longer/);
+  assert.doesNotMatch(await without('.:/app'), /no longer/);
+  mkdirSync(join(cli.cwd, 'web'));
+  writeFileSync(join(cli.cwd, 'web/package.json'), '{}');
+  for (const args of [
+    ['init', '-q'],
+    ['add', 'web', 'data/.gitkeep'],
+  ])
+    execFileSync('git', args, { cwd: cli.cwd });
+  assert.match(await without('./data:/data'), /no longer/);
+  assert.doesNotMatch(await without('./web:/app'), /no longer/);
 });
 
 test('stack deploy warns of a volume that is no longer at its path', async (t) => {
