@@ -31,8 +31,8 @@ export interface Project {
   readonly storage: 'named' | 'external' | 'anonymous' | 'bind' | 'absolute' | 'device';
   /** The key of its volume. */
   readonly volume: string;
-  /** A mistake in the database's mount: another path, or no line at all. */
-  readonly slip: 'path' | 'line' | 'source' | null;
+  /** A mistake in the database's mount: another path or source, no line at all, or a tmpfs in its place. */
+  readonly slip: 'path' | 'line' | 'tmpfs' | 'source' | null;
   readonly stopSeconds: number;
   readonly restart: boolean;
   readonly healthchecks: boolean;

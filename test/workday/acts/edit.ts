@@ -110,7 +110,12 @@ export const editActs: Acts = {
     when: (env) =>
       ['named', 'bind', 'absolute'].includes(env.head.storage) && hasSoleServer(env) && isCurrent(env),
     async play(turn, env) {
-      const slip = turn.dice.pick(['path', 'line', ...(env.head.storage === 'absolute' ? ['source'] : [])]);
+      const slip = turn.dice.pick([
+        'path',
+        'line',
+        'tmpfs',
+        ...(env.head.storage === 'absolute' ? ['source'] : []),
+      ]);
       if (!isFollowed(env) && turn.dice.oneIn(2)) await takeDown(turn);
       await ship(turn, { slip }, { mayRefuse: true });
     },
