@@ -105,3 +105,10 @@ export function isDiskFull(error: unknown): boolean {
 export function ignoreMissing(error: unknown): undefined {
   if (systemErrorCode(error) !== 'ENOENT') throw error;
 }
+
+/** The message on one line, to quote it in another message. Clients escape line feeds, except in a list of problems. */
+export function errorLine(error: unknown): string {
+  const message = errorMessage(error);
+  if (!(error instanceof SwarmdError) || typeof error.details['problems'] !== 'number') return message;
+  return message.replace(':\n  ', ': ').replaceAll('\n  ', '; ');
+}

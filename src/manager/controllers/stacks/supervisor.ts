@@ -3,7 +3,7 @@
  * stacks that other commands removed. It holds no state, so a new leader continues where the last one stopped.
  */
 import type { Clock } from '../../../base/clock.ts';
-import { type ErrorCode, errorMessage, SwarmdError } from '../../../base/errors.ts';
+import { errorLine, type ErrorCode, errorMessage, SwarmdError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
 import type { StackDefinition } from '../../../model/stack/definition.ts';
 import { NOTE_LENGTH_MAX } from '../../../model/stack/limits.ts';
@@ -166,7 +166,7 @@ export class StackSupervisor {
       await deploy(context, { stack: stack.id, ...target, failure, ...by }, null, signal);
     } catch (error) {
       if (!(error instanceof SwarmdError) || !PERMANENT.has(error.code)) throw error;
-      const message = `${failure}; the rollback failed: ${error.message}`;
+      const message = `${failure}; the rollback failed: ${errorLine(error)}`;
       await this.#conclude(stack, { ...atomic, state: 'rollback-failed', message }, signal);
     }
   }

@@ -5,7 +5,7 @@
  * - No volume is replaced before all are downloaded and all of the stack's tasks have stopped. From then on,
  *   no task starts before the data and the revision are back, or a person has said so.
  */
-import { failedPrecondition, hasCode, errorMessage } from '../../../../base/errors.ts';
+import { failedPrecondition, hasCode, errorLine } from '../../../../base/errors.ts';
 import { newId } from '../../../../model/ids.ts';
 import { NEW_META } from '../../../../model/meta.ts';
 import { stopTimeMs } from '../../../../model/pod.ts';
@@ -196,7 +196,7 @@ async function resume(run: Run): Promise<void> {
       )
     )
       throw error;
-    await fail(run, `the data is restored, but not the revision: ${errorMessage(error)}`, false);
+    await fail(run, `the data is restored, but not the revision: ${errorLine(error)}`, false);
   }
 }
 

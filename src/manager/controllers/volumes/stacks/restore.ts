@@ -1,6 +1,6 @@
 /** Plans the restore of a stack: one part for each node, which replaces all its volumes or none. It throws its refusals. */
 import { compact } from '../../../../base/compact.ts';
-import { failedPrecondition, invalidArgument, errorMessage, hasCode } from '../../../../base/errors.ts';
+import { failedPrecondition, invalidArgument, errorLine, hasCode } from '../../../../base/errors.ts';
 import type { Caller } from '../../../../model/access/caller.ts';
 import { newId } from '../../../../model/ids.ts';
 import { STACK_LABEL } from '../../../../model/meta.ts';
@@ -138,7 +138,7 @@ function requireDeployable(
   } catch (error) {
     if (!hasCode(error, 'FAILED_PRECONDITION')) throw error;
     const command = commandOf(point, { stack: revision.stack, into: revision.stack });
-    throw failedPrecondition(`${errorMessage(error)}\nTo restore the data alone: ${command}`);
+    throw failedPrecondition(`${errorLine(error)}; to restore the data alone: ${command}`);
   }
 }
 

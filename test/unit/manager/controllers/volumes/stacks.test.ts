@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { failedPrecondition } from '../../../../../src/base/errors.ts';
 import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
+import { errorFrom } from '../../../../../src/http/socket-channel.ts';
 import { put, remove } from '../../../../../src/manager/controllers/volumes/core/records.ts';
 import { recoveryBackup } from '../../../../../src/manager/controllers/volumes/core/lookup.ts';
 import { managedVolumesNamed } from '../../../../../src/manager/state/managed-volumes.ts';
@@ -428,6 +429,19 @@ test('a revision that cannot be deployed is refused at once, and its data stays 
   await assert.rejects(site.restore(), /does not belong to this stack.*--into shop$/s);
   await typeAt(site, commandsIn(await site.restore().catch(String))[0]);
   assert.equal(site.data(), 'old old');
+});
+
+test('a client shows the refusal of a revision without escaped line feeds', async () => {
+  const site = await afterBadRelease();
+  await site.call('stack.remove', { stack: 'shop' });
+  await site.pass(5_000);
+  for (const name of ['shop_web', 'shop_files']) {
+    site.deploy(name, []);
+    const { message } = errorFrom(await site.restore().catch((error: unknown) => error));
+    assert.doesNotMatch(message, /u000a/);
+    assert.ok(message.includes(`service ${name} already exists`), message);
+    assert.match(message, /restore the data alone: .*--into shop$/);
+  }
 });
 
 test('the command that a busy stack names frees it', async () => {
