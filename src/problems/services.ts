@@ -86,12 +86,13 @@ export function problemsOfDeletedMounts({ nodes, services }: Facts): ClusterProb
 }
 
 export function serviceProgress(service: ServiceSummary): ClusterProblem[] {
-  const { id, name, stack, reason, state } = service;
+  const { id, name, stack, reason, state, running, desired } = service;
   if (!isRollingOut(service) && reason !== 'Starting') return [];
   const next = commandFor('service ps', service);
   return [
     problem(reason as ProblemCode, 'progress', subjectOf('service', id, name, stack), `is ${state}`, {
       next,
+      ...(isRollingOut(service) && running === 0 && desired > 0 && { runsNoTask: true }),
     }),
   ];
 }

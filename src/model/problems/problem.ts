@@ -28,6 +28,8 @@ export interface ClusterProblem {
   readonly cause?: 'node-down';
   /** swarmd cannot see the service's tasks, which may still run. */
   readonly isUnknown?: true;
+  /** The service is being updated or rolled back, and none of its tasks runs. */
+  readonly runsNoTask?: true;
   /** When the leader first saw it, in wall-clock milliseconds. Only for a failing problem, and from feature level 10. */
   readonly since?: number;
 }

@@ -55,7 +55,7 @@ export function headline(problems: readonly ClusterProblem[], services: number):
   if (waits !== undefined) return { severity: 'notice', text: `${waits} for the maintenance of a node` };
   // A container that crashes at once counts as starting for its first few restarts.
   const [starting] = are(
-    idsOf('service', ({ code }) => code === 'Starting'),
+    idsOf('service', ({ code, runsNoTask }) => code === 'Starting' || runsNoTask === true),
     'service',
     'not up yet',
   );

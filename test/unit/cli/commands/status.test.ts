@@ -101,6 +101,19 @@ it('a service that has not started yet is not called all right', async () => {
     );
 });
 
+it('an update or a rollback during which no task runs is not called all right', async () => {
+  for (const state of ['updating', 'rollback_started'] as const) {
+    const updateStatus = { state, message: '', startedAt: 0 };
+    const having = (running: number, desired: number): TestCli => {
+      const taskCounts = { running, desired, completed: 0 };
+      return cluster({}, [serviceSummary({ ...aService('web'), updateStatus, taskCounts }, [], [], 0)]);
+    };
+    await expectStatus(having(0, 1), 0, /^1 service is not up yet.*service web is (updating|rolling back)/s);
+    await expectStatus(having(1, 2), 0, /^Nothing is wrong, with 1 update in progress/);
+    await expectStatus(having(0, 0), 0, /^Nothing is wrong/);
+  }
+});
+
 it('an earlier rollback does not hide missing tasks', async () => {
   const updateStatus = { state: 'rollback_completed', message: '', startedAt: 0, completedAt: 0 } as const;
   const having = (running: number): TestCli => {
