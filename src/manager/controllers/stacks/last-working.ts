@@ -7,7 +7,12 @@ import type { StoredRevision } from '../../../model/stack/objects.ts';
 import { releases } from '../../../model/stack/releases.ts';
 import { writtenData } from '../../../model/volumes/written-data.ts';
 import { isJob } from '../../../model/workload/service-mode.ts';
-import { hasFailedRelease, hasWorked, isSameVersion } from '../../planning/replacement/trial.ts';
+import {
+  hasFailedRelease,
+  hasWorked,
+  isSameVersion,
+  replacesFaultyVersion,
+} from '../../planning/replacement/trial.ts';
 import { revisionsOf, servicesOf } from '../../records/stacks/revisions.ts';
 import { differingServices, namedSpec } from '../../records/stacks/snapshot.ts';
 import { hasLastingVolumes } from '../../state/anonymous-volumes.ts';
@@ -21,18 +26,23 @@ export function hasFailedVersion(view: StateView, service: Service, nowMs: numbe
   return hasFailedRelease(service, tasks, nowMs) || isFailedMigrationJob(view, service, nowMs);
 }
 
-/** What a new revision records of the one before it, whose services are `specs`. */
+/** What a new revision, whose services are `next`, records of the one before it, whose services are `specs`. */
 export function failuresOf(
   view: StateView,
   specs: readonly ServiceSpec[],
+  next: readonly ServiceSpec[],
   nowMs: number,
 ): Pick<StoredRevision, 'failedBefore'> {
   if (!clusterSupports(view, 'failedVersions')) return {};
+  const successors = new Map(next.map(({ name, task }) => [name, task]));
   const failedBefore = specs.flatMap(({ name, task }) => {
     const service = view.byName('service', name);
     if (service === undefined) return [];
-    if (!hasFailedVersion(view, service, nowMs)) return [];
     const tasks = view.tasksOfService(service.id);
+    // A revision names its secrets and networks, so only the specs of revisions compare with each other.
+    const successor = successors.get(name) ?? task;
+    const isFaulty = !isSameVersion(task, successor) && replacesFaultyVersion(service, successor, tasks);
+    if (!isFaulty && !hasFailedVersion(view, service, nowMs)) return [];
     if (hasWorked(service, tasks, nowMs) && dataChangers(view, specs).includes(name)) return [];
     return isSameVersion(task, namedSpec(view, service.spec).task) ? name : [];
   });

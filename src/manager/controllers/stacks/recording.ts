@@ -67,10 +67,17 @@ export function withRevisions(
     (current === undefined ||
       (actions.length > 0 && differingServices(recorded, before.services).length > 0));
   const added: NewRevision[] = [];
-  const failures = (specs: readonly ServiceSpec[]) => failuresOf(view, specs, context.nowMs());
+  const failures = (specs: readonly ServiceSpec[], next: StackSnapshot) =>
+    failuresOf(view, specs, next.services, context.nowMs());
   if (adopts) {
     const note = current === undefined ? '' : 'changed by other commands';
-    added.push({ number: adoptedAs, cause: 'adopted', note, ...failures(recorded), snapshot: before });
+    added.push({
+      number: adoptedAs,
+      cause: 'adopted',
+      note,
+      ...failures(recorded, before),
+      snapshot: before,
+    });
   }
   const last = added[0]?.number ?? current?.number ?? (before.package === undefined ? 0 : adoptedAs);
   const isForRun = request.isForRun === true && clusterSupports(view, 'runRevisions');
@@ -86,7 +93,7 @@ export function withRevisions(
       ...causeOf(request),
       ...(isForRun && { isForRun }),
       ...credentialsOf(view, plan.removed),
-      ...failures(adopts ? before.services : recorded),
+      ...failures(adopts ? before.services : recorded, after),
       snapshot: after,
     });
   const revision = added.at(-1)?.number;

@@ -1,5 +1,6 @@
 /** Whether a safe update's version is still on trial, and which task is known to work (ADR 143). */
 import { isRollback, type Service, type Task } from '../../../model/objects.ts';
+import { volumeProviders } from '../../../model/placement/sharing.ts';
 import { byCreation } from '../../../model/slots/slot.ts';
 import { awaitsFailedDependency } from '../../../model/status/dependency-status.ts';
 import { portProblem } from '../../../model/status/port-wait.ts';
@@ -43,6 +44,26 @@ export function hasFailedProgram(service: Service, tasks: Iterable<Task>, nowMs:
   if ((!isNewlyPaused && !hasFailedUpdate) || spec.canary !== undefined) return false;
   const isRecent = nowMs - (updateStatus?.startedAt ?? service.meta.updatedAt) < FAILURE_MEMORY_MS;
   return previousTasks(service, tasks).some(isSound) || (isRecent && !hasWorked(service, tasks, nowMs));
+}
+
+/**
+ * Whether `next` replaces a version whose update has no verdict yet, but whose tasks have only shown faults. An update
+ * waits for a sole task that fails its health check, for example. A version that may have written data does not count:
+ * it may be slow because it converts that data, which the version before it then cannot read.
+ */
+export function replacesFaultyVersion(service: Service, next: TaskSpec, tasks: Iterable<Task>): boolean {
+  const { spec, previousSpec, updateStatus } = service;
+  if (updateStatus?.state !== 'updating' || isRestart(service) || spec.canary !== undefined) return false;
+  if (previousSpec === undefined || [previousSpec.task, next].some((one) => isSameVersion(one, spec.task)))
+    return false;
+  const own = [...tasks].filter((task) => isSameVersion(task.spec, taskSpecOf(spec)));
+  if (writtenData(spec.task).size > 0 || volumeProviders(spec.task).length > 0 || own.some(hasLastingVolumes))
+    return false;
+  if (own.some((task) => isUp(task) || isCompleted(task) || task.update?.runningAt !== undefined))
+    return false;
+  return own.some(
+    (task) => hasFailed(task) || isOverdue(task) || crashingMember(task.status, 1) !== undefined,
+  );
 }
 
 /** Whether a task of the current program has lasted, or has completed for good, as a migration does. */

@@ -34,6 +34,7 @@ import {
   isOnTrial,
   isRestart,
   isSameVersion,
+  replacesFaultyVersion,
 } from '../replacement/trial.ts';
 import { updatesSafely } from '../../../model/workload/safe-update.ts';
 import { traitsOf } from '../../../model/workload/traits.ts';
@@ -170,13 +171,12 @@ export function startUpdate(
       withoutStop(service.spec),
       withoutStop(keepScaledReplicas(spec, service.spec)),
     );
+    const isNoTarget = hasFailed || isFailed || replacesFaultyVersion(service, spec.task, tasks);
     const next = withCanaries(
       service,
       withFailure(
         service,
-        keepsTarget
-          ? withFormerOf(service, changed)
-          : withOpenTarget(service, changed, tasks, hasFailed || isFailed),
+        keepsTarget ? withFormerOf(service, changed) : withOpenTarget(service, changed, tasks, isNoTarget),
         hasFailed,
       ),
       nowMs,

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LEVEL_0_4, LEVEL_0_5 } from '../../../../../src/base/feature-level.ts';
 import { PROJECT_LABEL } from '../../../../../src/model/stack/project.ts';
+import { codedError } from '../../../../../src/model/status/texts.ts';
+import { SLOW_START_LABEL } from '../../../../../src/model/workload/slow-start.ts';
 import { toDefinition } from '../../../../../src/stacks/compose/definition.ts';
 import { StackCluster, target } from '../../../../support/fixtures/stack-cluster.ts';
 import { load } from '../../../../support/fixtures/stack-files.ts';
@@ -213,4 +215,69 @@ test('a job that has migrated is no failure if it fails when it runs again', asy
   await releaseWithJob(shop, -3, 3);
   assert.equal(await shop.lastWorking(), undefined);
   assert.deepEqual(shop.service('shop_migrate').previousSpec.task.container.args, ['v2']);
+});
+
+const FAILED_CHECK = { state: 'starting', ...codedError({ code: 'Unhealthy' }) } as const;
+const NO_CHECK_YET = { state: 'starting', error: '' } as const;
+const RESTARTING = {
+  ...NO_CHECK_YET,
+  members: [{ name: '', state: 'backoff', restarts: 0, exitsInRow: 1, isReady: false }],
+} as const;
+
+/** A project whose second version stays at `status`, so that its update has no verdict. */
+async function undecided(status: typeof NO_CHECK_YET | typeof FAILED_CHECK, keys = '', deployKeys = '') {
+  const shop = new Shop(LEVEL_0_5);
+  await shop.elect();
+  shop.lingers = ({ spec }) => spec.container.image === 'app:2' && status;
+  const up = async (image: string, labels = '', more = {}): Promise<void> => {
+    const deploy = `deploy: {labels: [${PROJECT_LABEL}=true, ${SLOW_START_LABEL}=true, ${labels}], ${deployKeys}}`;
+    const file = `services: {web: {image: "${image}", restart: always, ${deploy}, ${keys}}}\nvolumes: {data: {}}`;
+    await shop.apply({ ...target(file), ...more });
+    await shop.run(20);
+  };
+  await up('app:1');
+  await up('app:2');
+  assert.equal(shop.service('shop_web').updateStatus.state, 'updating');
+  return { shop, up };
+}
+
+for (const [name, status, keys, isSkipped, deployKeys = ''] of [
+  ['has only failed its health check', FAILED_CHECK, '', true],
+  [
+    'has crashed before it was up',
+    RESTARTING,
+    '',
+    true,
+    'replicas: 2, update_config: {failure_action: continue, delay: 1h}',
+  ],
+  ['has shown no fault', NO_CHECK_YET, '', false],
+  ['has failed its health check on data', FAILED_CHECK, 'volumes: [data:/data]', false],
+] as const)
+  test(`a rollback ${isSkipped ? 'skips' : 'returns to'} a replaced version that ${name}`, async () => {
+    const { shop, up } = await undecided(status, keys, deployKeys);
+    await up('crash');
+    assert.deepEqual(await shop.lastWorking(), isSkipped ? web(1) : undefined);
+    assert.equal(shop.service('shop_web').previousSpec.task.container.image, isSkipped ? 'app:1' : 'app:2');
+  });
+
+test('an atomic deployment does not return to a version that has only failed its health check', async () => {
+  const { shop, up } = await undecided(FAILED_CHECK);
+  await up('crash', '', { atomicTimeoutMs: 60_000 });
+  assert.equal(shop.service('shop_web').spec.task.container.image, 'app:1');
+});
+
+test('a release that keeps a slow starter does not judge it', async () => {
+  const { shop, up } = await undecided(FAILED_CHECK);
+  await up('app:2', 'team=a');
+  assert.equal(await shop.lastWorking(), undefined);
+  assert.equal(shop.service('shop_web').hasFailedUpdate, undefined);
+});
+
+test('a slow starter that has come up stays the target of a rollback', async () => {
+  const { shop, up } = await undecided(FAILED_CHECK);
+  shop.lingers = () => false;
+  await shop.run(1);
+  await up('crash');
+  assert.equal(await shop.lastWorking(), undefined);
+  assert.equal(shop.service('shop_web').previousSpec.task.container.image, 'app:2');
 });
