@@ -55,7 +55,13 @@ export async function announceVolumes(
   const fates =
     part === undefined
       ? volumeFates(stack, declared, deployed, inventory, inactive)
-      : volumeFates(stack, declared, deployed, inventoryOfPart(inventory, deployed, part));
+      : volumeFates(
+          stack,
+          declared,
+          deployed,
+          inventoryOfPart(inventory, deployed, part),
+          part.ofFiles && inactive,
+        );
   for (const fate of fates) {
     const { name, hostname, keptBecause } = fate;
     const managed = keptBecause === null ? await managedOf(api, fate) : undefined;

@@ -2,8 +2,10 @@
 import { compact } from '../../../base/compact.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import type { ServiceView } from '../../../model/api.ts';
 import { refollowCommand, type SourceSpec } from '../../../model/follow/source.ts';
 import { clusterSupports } from '../../../projects/level.ts';
+import { orphanPolicy } from '../../../projects/prepare.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import { checkoutMarks } from '../../checkout-marks.ts';
 import type { Run, SwarmdCommand } from '../../command.ts';
@@ -15,7 +17,9 @@ import { loadSources } from '../../../projects/sources.ts';
 import { findStack } from '../stack/guard.ts';
 import { declaredNames, planIfLoadable } from './declared.ts';
 import { guardFiles, guardVolumes } from './files-guard.ts';
-import { removeServices, passStopHooks } from './remove.ts';
+import { ofOtherFiles } from './other-files.ts';
+import { removeServices, passStopHooks, withoutShared } from './remove.ts';
+import type { RemovedPart } from '../../../stacks/plan/project/deletion.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, namingFileOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
 import { type RemovalOptions, removeExisting } from '../stack/remove.ts';
@@ -29,6 +33,7 @@ interface DownFlags extends ProjectFlags {
   readonly volumes?: boolean;
   readonly timeout?: string;
   readonly rmi?: string;
+  readonly removeOrphans?: boolean;
 }
 
 export function registerDown(program: SwarmdCommand, run: Run): void {
@@ -40,7 +45,7 @@ export function registerDown(program: SwarmdCommand, run: Run): void {
     .argument('[service...]', 'only these, and those that depend on them')
     .value('-t, --timeout <seconds>', STOP_TIMEOUT)
     .oneOf('--rmi <type>', 'only warns: nodes remove unused images themselves', ['local', 'all'])
-    .flag('--remove-orphans', 'has no effect: all services of the stack are removed')
+    .flag('--remove-orphans', 'with -f, also remove the services of other compose files')
     .flag(
       '-v, --volumes',
       "also delete the project's kept logs and its volumes on all nodes, except external and shared ones",
@@ -58,20 +63,21 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
     project && flags.volumes === true
       ? await loadSources(workspaceOf(cli), { ...project.input, startsNothing: true }, project.files)
       : await planIfLoadable(project);
-  const disabled = plan?.disabledServices ?? [];
   return await withApi(command, cli, async (api) => {
     await guardFiles(cli, api, command);
     if (flags.volumes === true && project && plan) await guardVolumes(cli, api, command, { project, plan });
     if (keys.length > 0) return await downServices(cli, api, { stack: name, plan, keys }, flags);
+    const removesOrphans = project
+      ? orphanPolicy(project.input, flags.removeOrphans) === 'remove'
+      : flags.removeOrphans === true;
+    const staying = removesOrphans ? [] : await ofOtherFiles(cli, api, { stack: name, flags, project, plan });
+    if (staying.length > 0) return await downFiles(cli, api, { stack: name, plan, staying }, flags);
     const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
     const deployed =
-      disabled.length === 0 && flags.volumes !== true ? [] : await api.call('service.list', { stack: name });
-    const extra = disabled.filter((one) => deployed.some(({ spec }) => spec.name === one));
-    if (extra.length > 0)
-      printError(
-        cli,
-        `warning: unlike under Compose, the services of inactive profiles are removed too: ${extra.join(', ')}`,
-      );
+      !plan?.disabledServices.length && flags.volumes !== true
+        ? []
+        : await api.call('service.list', { stack: name });
+    warnOfInactive(cli, plan, deployed);
     if (flags.timeout !== undefined) await applyTimeout(cli, api, name, flags.timeout);
     if (!(await passStopHooks(cli, api, name))) return 1;
     const source = (await clusterSupports(api, 'stacks')) ? (await findStack(api, name))?.source : undefined;
@@ -84,6 +90,15 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
       await deleteValues(cli, api, name, [...(plan?.services ?? []), ...deployed.map(({ spec }) => spec)]);
     return 0;
   });
+}
+
+function warnOfInactive(cli: CliEnv, plan: StackPlan | null, removed: readonly ServiceView[]): void {
+  const extra = (plan?.disabledServices ?? []).filter((one) => removed.some(({ spec }) => spec.name === one));
+  if (extra.length > 0)
+    printError(
+      cli,
+      `warning: unlike under Compose, the services of inactive profiles are removed too: ${extra.join(', ')}`,
+    );
 }
 
 /** No `up` may have marked the stack, as after `stack deploy`. The next `up` must still notice a new name. */
@@ -113,7 +128,6 @@ async function projectOf(
 ): Promise<Project | null> {
   const flags = command.opts<ProjectFlags>();
   const isNamed = Boolean(chosenName(cli, command));
-  if (isNamed && !deletesVolumes && flags.file.includes('-')) return null;
   return await findProject(cli, command).catch((error: unknown) => {
     if (isNamed && (!deletesVolumes || (flags.file.length === 0 && hasCode(error, 'COMPOSE')))) return null;
     throw error;
@@ -138,15 +152,52 @@ async function downServices(
   const services = all.filter(({ spec }) =>
     withPrerequisites(specs, [spec.name]).some((one) => names.includes(one)),
   );
-  const volumes =
-    flags.volumes === true
-      ? await announceVolumes(cli, api, stack, plan, { services, isAnonymousOnly: false })
-      : [];
+  return await downPart(cli, api, { stack, plan, all, services, names }, flags);
+}
+
+/** Removes the services of the named files from a stack that other files share. */
+async function downFiles(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, plan, staying }: Pick<Part, 'stack' | 'plan'> & { readonly staying: readonly ServiceView[] },
+  flags: DownFlags,
+): Promise<number> {
+  const kept = staying.map(({ spec }) => spec.name);
+  printError(
+    cli,
+    `note: keeping ${kept.join(', ')} and the data mounted there: not in the files that you named; --remove-orphans removes the whole stack`,
+  );
+  const all = await api.call('service.list', { stack });
+  const own = all.filter(({ spec, pendingDelete }) => !pendingDelete && !kept.includes(spec.name));
+  const services = withoutShared(cli, all, own);
+  warnOfInactive(cli, plan, services);
+  const absent = (plan?.services ?? []).filter(({ name }) => all.every(({ spec }) => spec.name !== name));
+  const names = absent.map(({ name }) => name);
+  return await downPart(cli, api, { stack, plan, all, services, names, ofFiles: { absent } }, flags);
+}
+
+interface Part extends Pick<RemovedPart, 'ofFiles'> {
+  readonly stack: string;
+  readonly plan: StackPlan | null;
+  readonly all: readonly ServiceView[];
+  readonly services: readonly ServiceView[];
+  /** `-v` also deletes the logs of these services, which need not be deployed. */
+  readonly names: readonly string[];
+}
+
+async function downPart(
+  cli: CliEnv,
+  api: ApiConnection,
+  { stack, plan, all, services, names, ofFiles }: Part,
+  flags: DownFlags,
+): Promise<number> {
+  const part = { services, isAnonymousOnly: false, ...compact({ ofFiles }) };
+  const volumes = flags.volumes === true ? await announceVolumes(cli, api, stack, plan, part) : [];
   if (flags.timeout !== undefined) await applyTimeout(cli, api, stack, flags.timeout, services);
   if (!(await passStopHooks(cli, api, stack, services))) return 1;
   await removeServices(cli, api, { stack, all, services });
-  if (flags.volumes === true)
-    await deleteLogs(api, stack, [...new Set([...names, ...services.map(({ spec }) => spec.name)])]);
+  const logged = [...new Set([...names, ...services.map(({ spec }) => spec.name)])];
+  if (flags.volumes === true && logged.length > 0) await deleteLogs(api, stack, logged);
   return (await deleteVolumes(cli, api, stack, volumes)) ? 0 : 1;
 }
 

@@ -57,6 +57,15 @@ function removable(cli: CliEnv, { all, services, tasks }: DeployedProject, stops
     isStartable(service, tasks) &&
     !tasks.some((task) => task.serviceId === service.id && isLive(task) && hasRun(task));
   const chosen = services.filter((one) => !isOneOff(one.spec) && !one.launch && (stops || isDown(one)));
+  return withoutShared(cli, all, chosen);
+}
+
+/** Leaves out, and names, each service whose container a remaining service shares. */
+export function withoutShared(
+  cli: CliEnv,
+  all: readonly ServiceView[],
+  chosen: readonly ServiceView[],
+): ServiceView[] {
   return chosen.filter(({ spec: { name } }) => {
     const sharer = all.find((one) => !chosen.includes(one) && providerNames(one.spec.task).includes(name));
     if (sharer !== undefined) printLine(cli, `Keeping ${name}: ${sharer.spec.name} shares its container`);

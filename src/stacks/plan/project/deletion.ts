@@ -74,13 +74,15 @@ export function volumeFates(
 export interface RemovedPart {
   readonly services: readonly Pick<Service, 'id' | 'spec'>[];
   readonly isAnonymousOnly: boolean;
+  /** Set if the part is all that some files have. The volumes of their services that are not deployed belong to it too. */
+  readonly ofFiles?: { readonly absent: readonly ServiceSpec[] };
 }
 
 /** The inventory with only the volumes that the part has, and that no other deployed service mounts. */
 export function inventoryOfPart(
   inventory: StackInventory,
   deployed: readonly ServiceSpec[],
-  { services, isAnonymousOnly }: RemovedPart,
+  { services, isAnonymousOnly, ofFiles }: RemovedPart,
 ): StackInventory {
   const { leaving = [], staying = [] } = Object.groupBy(deployed, ({ name }) =>
     services.some(({ spec }) => spec.name === name) ? 'leaving' : 'staying',
@@ -89,7 +91,9 @@ export function inventoryOfPart(
     engineVolumes(specs).some((one) => isNamedBy(one.name, name));
   const isOfPart = ({ name, anonymousOf }: HeldVolume): boolean =>
     services.some(({ id }) => id === anonymousOf) ||
-    (!isAnonymousOnly && isMounted(leaving, name) && !isMounted(staying, name));
+    (!isAnonymousOnly &&
+      isMounted([...leaving, ...(ofFiles?.absent ?? [])], name) &&
+      !isMounted(staying, name));
   return {
     ...inventory,
     nodes: inventory.nodes.map((node) => ({ ...node, volumes: node.volumes.filter(isOfPart) })),

@@ -1618,3 +1618,103 @@ test("a stack of Docker's client is not taken for the earlier name of a new proj
   write({ db: DATA });
   assert.doesNotMatch(await up(), /crm/);
 });
+
+/** compose.yaml has `db` with the volume `data` and an anonymous one. tools.yaml has `browse`, which mounts `data` too. */
+async function twoFiles(t: TestContext) {
+  const all = await site(t, LEVEL_0_5);
+  const { cli, store, far, run, write, up, holdAnonymous } = all;
+  const writeOther = (file: string, services: object): void =>
+    writeFileSync(
+      join(cli.cwd, file),
+      JSON.stringify({ name: 'shop', services, volumes: { data: {}, cache: {} } }),
+    );
+  write({ db: DATA });
+  writeOther('tools.yaml', { browse: { image: 'x', volumes: ['data:/data:ro', 'cache:/cache'] } });
+  await up();
+  const anonymous = holdAnonymous('shop_db');
+  for (const name of ['shop_data', 'shop_cache']) far.volumes.set(name, OWN);
+  return {
+    ...all,
+    writeOther,
+    ofDb: [anonymous, 'shop_data'],
+    upWith: (...files: string[]) =>
+      run(0, 'up', '--no-wait', '--resolve-image', 'never', ...files.flatMap((file) => ['-f', file])),
+    left: () =>
+      Array.from(store.all('service'))
+        .flatMap(({ spec, pendingDelete }) => (pendingDelete ? [] : spec.name.replace('shop_', '')))
+        .sort(),
+  };
+}
+
+for (const way of ['-f', '-p', 'COMPOSE_FILE'])
+  test(`down -v of a second file keeps the other services and their data (${way})`, async (t) => {
+    const { cli, far, down, upWith, left, ofDb } = await twoFiles(t);
+    await upWith('tools.yaml');
+    if (way === '-p') await upWith();
+    if (way === 'COMPOSE_FILE') cli.env['COMPOSE_FILE'] = 'tools.yaml';
+    const flags = { '-f': ['-f', 'tools.yaml'], '-p': ['-p', 'shop', '-f', 'tools.yaml'] }[way] ?? [];
+    assert.match(await down(0, '-v', ...flags), /^note: keeping shop_db .*--remove-orphans.*$/m);
+    assert.deepEqual([left(), [...far.volumes.keys()]], [['db'], ofDb]);
+  });
+
+test('down of a file that is not deployed, does not load or does not exist removes nothing else', async (t) => {
+  const { far, down, upWith, left, ofDb, writeOther } = await twoFiles(t);
+  await down(0, '-f', 'tools.yaml');
+  await down(0, '-p', 'shop', '-f', 'mistyped.yaml');
+  await down(0, '-p', 'shop', '-f', 'tools.yaml', '-v');
+  assert.deepEqual([left(), [...far.volumes.keys()]], [['db'], ofDb]);
+  await upWith('tools.yaml');
+  writeOther('tools.yaml', { browse: { image: '${UNSET:?}' } });
+  await down(0, '-f', 'tools.yaml');
+  assert.deepEqual(left(), ['db']);
+});
+
+test('down keeps the services of an override, of an earlier up, and those that have moved to another file', async (t) => {
+  const { down, upWith, left, write, writeOther } = await twoFiles(t);
+  writeOther('compose.override.yaml', { mail: { image: 'x', depends_on: ['db'] } });
+  await upWith('tools.yaml');
+  write({ db: DATA, job: {} });
+  await upWith();
+  write({ db: DATA });
+  writeOther('compose.override.yaml', { mail: { image: 'x' }, job: { image: 'x' } });
+  await down(0, '-f', 'compose.yaml');
+  assert.deepEqual(left(), ['browse', 'job', 'mail']);
+});
+
+for (const flags of [
+  '',
+  '-p shop',
+  '-f compose.yaml -f tools.yaml',
+  '-f ./tools.yaml -f ./compose.yaml',
+  '-f tools.yaml --remove-orphans',
+])
+  test(`"down ${flags}" removes the whole stack, with a service that has left its file`, async (t) => {
+    const { store, down, upWith, left, write } = await twoFiles(t);
+    write({ db: DATA, old: {} });
+    await upWith();
+    write({ db: DATA, web: {} });
+    await upWith();
+    await upWith('tools.yaml');
+    assert.doesNotMatch(await down(0, ...flags.split(' ').filter(Boolean)), /keeping/);
+    assert.deepEqual([left(), store.count('stack')], [[], 0]);
+  });
+
+test('down -f removes a service that has left that file, also beside the services of another', async (t) => {
+  const { down, upWith, left, writeOther } = await twoFiles(t);
+  await upWith('tools.yaml');
+  writeOther('tools.yaml', { shell: { image: 'x' } });
+  await upWith('tools.yaml');
+  await down(0, '-f', 'tools.yaml');
+  assert.deepEqual(left(), ['db']);
+});
+
+test('down -f keeps a service whose file is not recorded, and removes a stack that the file has in full', async (t) => {
+  const { store, write, deploy, down } = await site(t);
+  write({ web: {}, old: {} });
+  await deploy();
+  write({ web: {} });
+  assert.match(await down(0, '-f', 'compose.yaml'), /Removed shop_web\n.*keeping shop_old/s);
+  write({ old: {} });
+  await down(0, '-f', 'compose.yaml');
+  assert.equal(store.count('stack'), 0);
+});
