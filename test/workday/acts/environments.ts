@@ -4,6 +4,7 @@ import { compose, deployWith, upCommand, wayAt } from '../deployments.ts';
 import { hasSoleServer, isCurrent, isFollowed, isProject } from '../model.ts';
 import { parseFacts } from '../observation.ts';
 import type { Acts } from '../turn.ts';
+import { WITNESS_IMAGE } from '../world/images.ts';
 
 export const environmentActs: Acts = {
   'forget-the-name': {
@@ -33,6 +34,39 @@ export const environmentActs: Acts = {
       if (turn.container('db').mounts['/data']?.source !== `${at.directory}/pgdata`) return;
       const { output } = await at.try(`swarmd up -p second ${turn.env.release.db}`);
       turn.expect('wrong result', /would be a second server/.test(output), `up said:\n${output}`);
+    },
+  },
+  'down-of-second-file': {
+    needsCalm: true,
+    when: (env) => isProject(env) && isCurrent(env) && !isFollowed(env) && env.directory === 'untouched',
+    // The project's own services and their data must stay as they are.
+    async play(turn, env) {
+      const at = await open(turn);
+      const volumes = env.release.storage === 'named' ? [env.release.volume] : [];
+      const tools = {
+        services: {
+          browse: {
+            image: WITNESS_IMAGE,
+            command: 'sleep 1000',
+            init: true,
+            volumes: volumes.map((name) => `${name}:/seen:ro`),
+          },
+        },
+        volumes: Object.fromEntries(volumes.map((name) => [name, {}])),
+      };
+      await at.sh(`echo '${JSON.stringify(tools)}' >tools.yaml`);
+      const withTools = `swarmd compose -p ${env.stack} -f tools.yaml`;
+      if (!turn.dice.oneIn(4)) await at.must(`${withTools} up -d`);
+      await at.must(`${withTools} down${turn.dice.pick(['', ' -v', ' -v'])}`);
+      const left = await at.must(`swarmd service ls --format '{{.Name}}'`);
+      turn.expect(
+        'wrong result',
+        !left.includes(`${env.stack}_browse`),
+        'the service of tools.yaml has stayed',
+      );
+      await at.sh('rm tools.yaml');
+      await deployWith(turn, at, upCommand(env), wayAt(turn, at));
+      env.previous = null;
     },
   },
   'run-while-down': {
