@@ -1,6 +1,6 @@
 /** Several compose files may share a project. Finds the services that a `down` with only some of the files leaves alone. */
 import { existsSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { hasCode } from '../../../base/errors.ts';
 import type { ServiceView } from '../../../model/api.ts';
 import { fileOfPlace } from '../../../model/stack/definition.ts';
@@ -56,7 +56,7 @@ export async function ofOtherFiles(cli: CliEnv, api: ApiConnection, given: Given
   const included = Array.from(plan?.declaredAt.services.values() ?? [], fileOfPlace);
   const named = new Set([...files, ...sources.map(({ file }) => file), ...included].map(pathOf));
   const defaults = [cli.cwd, directory]
-    .flatMap(defaultFilesIn)
+    .flatMap(defaultFilesFrom)
     .filter((path) => !named.has(withoutLinks(path)));
   const moved = await namesIn(stack, defaults.map(textOf));
   const { serviceFiles = {} } = (await findStack(api, stack)) ?? {};
@@ -75,10 +75,12 @@ function namedFiles({ env }: CliEnv, { flags, project }: Given): readonly string
   return project?.files.composeFile ?? listed.split(env['COMPOSE_PATH_SEPARATOR'] || ':');
 }
 
-function defaultFilesIn(directory: string): string[] {
-  return [DEFAULT_FILES, OVERRIDE_FILES].flatMap(
+/** Also those above, because `compose.yaml` and `tools/compose.yaml` may be recorded under the same name. */
+function defaultFilesFrom(directory: string): string[] {
+  const here = [DEFAULT_FILES, OVERRIDE_FILES].flatMap(
     (names) => names.map((name) => join(directory, name)).find(existsSync) ?? [],
   );
+  return directory === dirname(directory) ? here : [...here, ...defaultFilesFrom(dirname(directory))];
 }
 
 function textOf(path: string): string {

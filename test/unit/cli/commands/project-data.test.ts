@@ -1718,3 +1718,17 @@ test('down -f keeps a service whose file is not recorded, and removes a stack th
   await down(0, '-f', 'compose.yaml');
   assert.equal(store.count('stack'), 0);
 });
+
+test('down -f in a subdirectory keeps the services of the file of the same name above it', async (t) => {
+  const { cli, down, left, writeOther } = await twoFiles(t);
+  const { cwd } = cli;
+  cli.cwd = join(cwd, 'tools');
+  mkdirSync(cli.cwd);
+  try {
+    writeOther('compose.yaml', { browse: { image: 'x' } });
+    await down(0, '-p', 'shop', '-f', 'compose.yaml', '-v');
+  } finally {
+    cli.cwd = cwd;
+  }
+  assert.deepEqual(left(), ['db']);
+});
