@@ -349,12 +349,14 @@ export class ClusterChecks {
         // Canaries replace no task, and all start at once.
         canary: fitsWithout((task) => isCanary(service, task)),
         failureTolerated: fitsWithout((task) => isCanary(service, task) || isToleratedFailure(task)),
-        // An update does not wait for a lost node, which may return with its task.
+        // An update does not wait for a lost node, which may return with its task. That may be replaced in turn.
         returnedDuringUpdate: fitsWithout(
           (task) =>
             isCanary(service, task) ||
             isToleratedFailure(task) ||
-            starting.some((other) => this.#wasAbsentAtCreation(task, other)),
+            [task, store.get('task', task.origin?.taskId ?? '') ?? task].some((one) =>
+              starting.some((other) => other !== task && this.#wasAbsentAtCreation(one, other)),
+            ),
         ),
       },
     );
