@@ -213,6 +213,15 @@ function unreportedNotes({ view, volume, cause }: Drafting): string[] {
   });
 }
 
+/** An anonymous volume has its service's id in its name, so a later service of the same name does not find it. */
+function unmountedNotes(view: StateView, { name, awaitsService }: ManagedVolume): string[] {
+  const id = parseAnonymous(name)?.serviceId;
+  if (id === undefined || awaitsService !== undefined || view.get('service', id) !== undefined) return [];
+  return [
+    `no service will mount volume ${name}, because its own was removed; to use the data, restore it with --as NAME, and mount volume NAME`,
+  ];
+}
+
 /** For one that stays on a lost node. */
 function leftOutAdvice({ view, volume }: Drafting, name: string): string {
   if (managedVolume(view, name, volume.nodeId)?.awaitsRecovery) return ', and is restored next';
@@ -401,6 +410,7 @@ export function draftRestore(drafting: Drafting, choice: RestoreChoice): Draft {
     );
   }
   notes.push(...formerPartnerNotes(drafting, volumes));
+  if (cause === 'user') notes.push(...volumes.flatMap((one) => unmountedNotes(view, one)));
   const toNode = staysOnOwner ? volume.nodeId : destination(drafting, volumes, choice.to);
   const labelled = volumes.map((one) => {
     const source = view.get(

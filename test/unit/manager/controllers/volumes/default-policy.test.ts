@@ -435,6 +435,17 @@ test('what a global service has left is named, and binds no later service', asyn
   }
 });
 
+test('the restore of an anonymous volume says if its service is gone', async () => {
+  const rig = await start();
+  await setDefault(rig);
+  const name = 'swarmd-anonymous-gone-1-0123456789ab';
+  await rig.run({ kind: 'restore', name: 'data', as: name });
+  await rig.run({ kind: 'backup', name, target: 'offsite' });
+  const notesOf = async (name: string) => (await rig.run({ kind: 'restore', name })).notes.join();
+  assert.match(await notesOf(name), /no service will mount .* restore it with --as NAME/);
+  assert.doesNotMatch(await notesOf('data'), /no service will mount/);
+});
+
 test('an anonymous volume without a service is named only if the next one will mount it', async () => {
   const rig = await start();
   await setDefault(rig);
