@@ -102,5 +102,5 @@ export async function warnOfOrphans(cluster: Cluster, plan: StackPlan): Promise<
     .filter(({ spec }) => !isReplacedTraefik(spec, plan.services) && !heirOf(spec, plan.services, deployed))
     .map(({ spec }) => spec.name);
   if (orphans.length > 0)
-    cluster.report('warning', `no longer in the file: ${orphans.join(', ')}; --remove-orphans removes them`);
+    cluster.report('warning', `not in your files: ${orphans.join(', ')}; --remove-orphans removes them`);
 }

@@ -1261,7 +1261,7 @@ test('a renamed service replaces the old one, and starts once that has stopped',
   write({ database: DATA });
   const output = await up();
   assert.match(output, /shop_db is removed: it has left the file, and shop_database takes over its data/);
-  assert.match(output, /no longer in the file: shop_dump;/);
+  assert.match(output, /not in your files: shop_dump;/);
   const tasksOf = (name: string) =>
     [...store.all('task')].filter((one) => one.serviceAnnotations.name === name);
   cli.node.plan();

@@ -186,7 +186,7 @@ test('a service that left the file stays until --remove-orphans', async (t) => {
   });
   await up();
   write('compose.yaml', 'services: {a: {image: x}}');
-  assert.match(await up(), /warning: no longer in the file: myappv2_b;/);
+  assert.match(await up(), /warning: not in your files: myappv2_b;/);
   assert.equal(await services(), 'myappv2_a x\nmyappv2_b x');
   await up('--remove-orphans');
   assert.equal(await services(), 'myappv2_a x');
