@@ -1,5 +1,6 @@
 /** Where a service has its data, and which program it runs on it. Versions of a service are compared by this (ADR 169). */
 import { basename } from 'node:path/posix';
+import { deepEqual } from '../../base/deep-equal.ts';
 import { markOf } from '../../base/mark.ts';
 import { repositoryOf, withoutDigest } from '../image-reference.ts';
 import { clusterDigest, clusterReference, UNKNOWN_DIGEST } from '../images/reference.ts';
@@ -100,14 +101,17 @@ export function runsSameProgram(spec: ServiceSpec, use: Pick<DataUse, 'image' | 
 }
 
 /**
- * Whether `spec` may be `old` under a new name. That removes `old`, so it is stricter than {@link runsSameProgram}: only
- * a database's options are sure not to choose another program. A rename may change the image too, but without a command,
- * another image is another program. That does not hold for builds, whose images are named after their services.
+ * Whether `spec` may be `old` under a new name. That removes `old`, so unlike {@link runsSameProgram} it overlooks
+ * leading options only for a database. With another image it needs the same command, unless both are builds, whose images
+ * are named after their services.
  */
 export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
-  const [was, is] = [old, spec].map((one) => databaseOf(one) ?? beforeOptions(wordsOf(one)).join('\0'));
-  if (was !== is || isJob(old) !== isJob(spec)) return false;
-  return is !== '' || imageName(old) === imageName(spec) || [old, spec].every(hasImageOfItsName);
+  if (isJob(old) !== isJob(spec)) return false;
+  if (databaseOf(old) !== undefined) return databaseOf(old) === databaseOf(spec);
+  const [was, is] = [wordsOf(old), wordsOf(spec)];
+  if (hasRepositoryOf(spec, old.task.container.image) || [old, spec].every(hasImageOfItsName))
+    return deepEqual(beforeOptions(was), beforeOptions(is));
+  return is.length > 0 && deepEqual(was, is);
 }
 
 function imageName({ task }: HasTask): string {
@@ -141,13 +145,17 @@ export function coveredPaths({ task }: ServiceSpec): string[] {
 }
 
 /**
- * The earlier paths of the data at which the service now has nothing that lasts: no mount, or one such as a tmpfs. If it
- * keeps the data at one of them, only the paths at which it gets another subpath.
+ * The earlier paths of the data at which the service now has another subpath of it, or nothing that lasts: no mount, or one
+ * such as a tmpfs. A path does not count if the service keeps the same files at another of its earlier paths.
  */
 export function leftTargets(spec: ServiceSpec, data: string, { targets, subpaths }: DataUse): string[] {
   const now = useOf(spec, data);
-  const kept = targets.filter((target) => now?.targets.includes(target));
-  if (kept.length > 0) return kept.filter((target) => now?.subpaths?.[target] !== subpaths?.[target]);
+  const isMounted = (target: string): boolean => now?.targets.includes(target) === true;
+  const kept = targets.filter(
+    (target) => isMounted(target) && now?.subpaths?.[target] === subpaths?.[target],
+  );
   const lasting = allMounts(spec.task).filter((one) => classifyMount(one).lifetime === 'unlimited');
-  return targets.filter((target) => lasting.every((one) => mountPath(one.target) !== target));
+  return targets
+    .filter((target) => kept.every((one) => subpaths?.[one] !== subpaths?.[target]))
+    .filter((target) => isMounted(target) || lasting.every((one) => mountPath(one.target) !== target));
 }

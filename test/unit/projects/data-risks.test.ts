@@ -274,3 +274,15 @@ test('a server is known by its command whatever its image, and a subcommand is a
   assert.equal(renamed('shop', 'shop, serve', 'shop, backup'), '');
   assert.match(renamed('shop', 'shop, serve', 'shop, serve, --debug'), /^refused/);
 });
+
+test('a database does not lose one of two subpaths of its volume', () => {
+  const mount = (target: string, subpath: string) =>
+    `{type: volume, source: data, target: ${target}, volume: {subpath: ${subpath}}}`;
+  const db = (mounts: string, keys = '') => `db: {image: pg:1, volumes: [${mounts}], ${keys}}`;
+  const before = db(`${mount('/data', 'pg')}, ${mount('/logs', 'logs')}`);
+  for (const keys of ['tmpfs: [/data]', ''])
+    assert.match(
+      verdict(before, db(mount('/logs', 'logs'), keys)),
+      /no longer have volume shop_data at \/data/,
+    );
+});

@@ -78,6 +78,7 @@ test('an update that omits the policies keeps them; an empty list or dropping th
   await cluster.update('shop_db', () => ({ ...older, task: { ...spec.task, placement } }));
   assert.deepEqual(cluster.service('shop_db').spec, spec);
   const unmounted = { task: { ...spec.task, container: { ...spec.task.container, mounts: [] } } };
+  const left = 'shop_db no longer has volume shop_data at /data. If it needs that data, mount it there again';
   for (const change of [{ volumePolicies: [] }, unmounted]) {
     const { version } = cluster.service('shop_db').meta;
     const updated = await cluster.call('service.update', {
@@ -85,7 +86,8 @@ test('an update that omits the policies keeps them; an empty list or dropping th
       version,
       spec: { ...spec, ...change },
     });
-    assert.deepEqual([updated.spec.volumePolicies, updated.warnings], [undefined, [ENDED]]);
+    const warnings = change === unmounted ? [ENDED, left] : [ENDED];
+    assert.deepEqual([updated.spec.volumePolicies, updated.warnings], [undefined, warnings]);
     await cluster.update('shop_db', () => spec);
   }
   await assert.rejects(

@@ -96,6 +96,8 @@ test('in a file of its own, a service is an heir if it has the same command or p
     ['postgres postgres -c a=1', 'postgis postgres -c a=2', true],
     ['shop-db node main.js --port 1', 'shop-new node main.js --port 2', true],
     ['shop', 'shop --backup', false],
+    ['importer python main.py --import', 'mailer python main.py --mail', false],
+    ['immich/server', 'vaultwarden/server', false],
     ['shop shop --serve', 'shop shop --backup', false],
     ['loki -target=write', 'loki -target=compactor', false],
     ['python python -m shop', 'python python -m backup', false],
