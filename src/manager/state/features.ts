@@ -331,8 +331,7 @@ export const features: readonly Feature[] = [
   {
     name: "the origin of a stack's files",
     level: LEVEL_0_5,
-    isUsedBy: (action) =>
-      'object' in action && ('deployedFrom' in action.object || 'serviceFiles' in action.object),
+    isUsedBy: (action) => 'object' in action && 'deployedFrom' in action.object,
   },
   {
     name: "the list of a stack's settings with a password",

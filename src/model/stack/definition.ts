@@ -78,8 +78,3 @@ export interface StackDefinition {
   /** Diffs and the audit log hide their values. Since feature level 10. */
   readonly passwordFields?: readonly PasswordField[];
 }
-
-/** @param place one of a definition's `origins`. */
-export function fileOfPlace(place: string): string {
-  return place.replace(/:\d+: .*$/s, '');
-}

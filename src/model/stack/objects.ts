@@ -18,8 +18,6 @@ export interface Stack {
   readonly checkouts?: readonly string[];
   /** Where the last `up` had its files from. Since feature level 10. */
   readonly deployedFrom?: DeployedFrom;
-  /** The file that last declared each service of a project, as the command was given it. Since feature level 10. */
-  readonly serviceFiles?: Readonly<Record<string, string>>;
   /** The settings that have a password or once had one, the latest first. Since feature level 10. */
   readonly passwordFields?: readonly PasswordField[];
   /** Set once it has had Kubernetes workloads, and so its default `reach`. */

@@ -45,7 +45,7 @@ export function registerDown(program: SwarmdCommand, run: Run): void {
     .argument('[service...]', 'only these, and those that depend on them')
     .value('-t, --timeout <seconds>', STOP_TIMEOUT)
     .oneOf('--rmi <type>', 'only warns: nodes remove unused images themselves', ['local', 'all'])
-    .flag('--remove-orphans', 'with -f, also remove the services of other compose files')
+    .flag('--remove-orphans', 'with -f, also remove the services that the files lack')
     .flag(
       '-v, --volumes',
       "also delete the project's kept logs and its volumes on all nodes, except external and shared ones",
@@ -165,7 +165,7 @@ async function downFiles(
   const kept = staying.map(({ spec }) => spec.name);
   printError(
     cli,
-    `note: keeping ${kept.join(', ')} and the data mounted there: not in the files that you named; --remove-orphans removes the whole stack`,
+    `note: keeping ${kept.join(', ')}, which the files that you named lack, and the volumes mounted there. To remove the whole stack, add --remove-orphans`,
   );
   const all = await api.call('service.list', { stack });
   const own = all.filter(({ spec, pendingDelete }) => !pendingDelete && !kept.includes(spec.name));

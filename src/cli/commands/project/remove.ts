@@ -66,11 +66,12 @@ export function withoutShared(
   all: readonly ServiceView[],
   chosen: readonly ServiceView[],
 ): ServiceView[] {
-  return chosen.filter(({ spec: { name } }) => {
+  const rest = chosen.filter(({ spec: { name } }) => {
     const sharer = all.find((one) => !chosen.includes(one) && providerNames(one.spec.task).includes(name));
     if (sharer !== undefined) printLine(cli, `Keeping ${name}: ${sharer.spec.name} shares its container`);
     return sharer === undefined;
   });
+  return rest.length === chosen.length ? rest : withoutShared(cli, all, rest);
 }
 
 /** Returns once their containers are gone. */

@@ -24,8 +24,6 @@ import { clusterSupports } from '../../state/feature-levels.ts';
 import type { StateView } from '../../state/view.ts';
 import { reportsVolume } from '../../state/volume-index.ts';
 import { holderOf, placedAt, REPORTED_MS } from '../../state/volume-locations.ts';
-import { fileOfPlace } from '../../../model/stack/definition.ts';
-import { isOfProject } from '../../../model/stack/project.ts';
 import { put } from '../volumes/core/records.ts';
 
 /** The fields of a stack's record after a deployment from a checkout. */
@@ -33,32 +31,15 @@ export function checkoutsAfter(
   view: StateView,
   stack: Stack | undefined,
   { checkout: marks = [], deployedFrom, definition }: StackTarget,
-): Pick<Stack, 'checkouts' | 'deployedFrom' | 'passwordFields' | 'serviceFiles'> {
+): Pick<Stack, 'checkouts' | 'deployedFrom' | 'passwordFields'> {
   if (!clusterSupports(view, 'stackOrigins')) return {};
   const checkouts = [...new Set([...marks, ...(stack?.checkouts ?? [])])].slice(0, CHECKOUT_MARKS_MAX);
   const passwordFields = passwordFieldsAfter(stack?.passwordFields, definition?.passwordFields);
   return {
     ...(marks.length > 0 && { checkouts }),
-    ...compact({ deployedFrom, serviceFiles: serviceFilesAfter(view, stack, definition) }),
+    ...compact({ deployedFrom }),
     ...(passwordFields.length > 0 && { passwordFields }),
   };
-}
-
-/** Undefined if the deployment has no files of a project, and so leaves the record as it is. */
-function serviceFilesAfter(
-  view: StateView,
-  stack: Stack | undefined,
-  definition: StackTarget['definition'],
-): Stack['serviceFiles'] {
-  const declared = (definition?.services ?? []).filter(isOfProject).flatMap(({ name }) => {
-    const place = definition?.origins?.[`service/${name}`];
-    return place === undefined ? [] : [[name, fileOfPlace(place)] as const];
-  });
-  if (declared.length === 0) return undefined;
-  const earlier = Object.entries(stack?.serviceFiles ?? {}).filter(
-    ([name]) => view.byName('service', name) !== undefined,
-  );
-  return Object.fromEntries([...earlier, ...declared]);
 }
 
 function recordsOf(view: StateView, stack: string): VolumeLocation[] {

@@ -263,10 +263,7 @@ function withRenewals(
   const marked = { ...stack, ...checkoutsAfter(view, stack, request) };
   const isKnown =
     new Set(marked.checkouts).isSubsetOf(new Set(stack.checkouts)) &&
-    deepEqual(
-      [marked.deployedFrom, marked.passwordFields, marked.serviceFiles],
-      [stack.deployedFrom, stack.passwordFields, stack.serviceFiles],
-    );
+    deepEqual([marked.deployedFrom, marked.passwordFields], [stack.deployedFrom, stack.passwordFields]);
   if (renewals.length === 0 && isKnown) return [];
   // A project's failed first commit has stayed. If its services are started again, they are watched again.
   const failed = isLenient && retries.length > 0 && stack.atomic?.state === 'rollback-failed' && stack.atomic;

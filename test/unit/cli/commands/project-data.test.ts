@@ -1653,7 +1653,7 @@ for (const way of ['-f', '-p', 'COMPOSE_FILE'])
     if (way === '-p') await upWith();
     if (way === 'COMPOSE_FILE') cli.env['COMPOSE_FILE'] = 'tools.yaml';
     const flags = { '-f': ['-f', 'tools.yaml'], '-p': ['-p', 'shop', '-f', 'tools.yaml'] }[way] ?? [];
-    assert.match(await down(0, '-v', ...flags), /^note: keeping shop_db .*--remove-orphans.*$/m);
+    assert.match(await down(0, '-v', ...flags), /^note: keeping shop_db, .*--remove-orphans.*$/m);
     assert.deepEqual([left(), [...far.volumes.keys()]], [['db'], ofDb]);
   });
 
@@ -1681,13 +1681,7 @@ test('down keeps the services of an override, of an earlier up, and those that h
   assert.deepEqual(left(), ['browse', 'job', 'mail']);
 });
 
-for (const flags of [
-  '',
-  '-p shop',
-  '-f compose.yaml -f tools.yaml',
-  '-f ./tools.yaml -f ./compose.yaml',
-  '-f tools.yaml --remove-orphans',
-])
+for (const flags of ['', '-p shop', '-f tools.yaml --remove-orphans'])
   test(`"down ${flags}" removes the whole stack, with a service that has left its file`, async (t) => {
     const { store, down, upWith, left, write } = await twoFiles(t);
     write({ db: DATA, old: {} });
@@ -1699,16 +1693,31 @@ for (const flags of [
     assert.deepEqual([left(), store.count('stack')], [[], 0]);
   });
 
-test('down -f removes a service that has left that file, also beside the services of another', async (t) => {
+test('down with all files removes the whole stack', async (t) => {
+  const { store, down, upWith, left } = await twoFiles(t);
+  await upWith('tools.yaml');
+  assert.doesNotMatch(await down(0, '-f', 'compose.yaml', '-f', 'tools.yaml'), /keeping/);
+  assert.deepEqual([left(), store.count('stack')], [[], 0]);
+});
+
+test('down of a file keeps a service that the file only amends', async (t) => {
   const { down, upWith, left, writeOther } = await twoFiles(t);
-  await upWith('tools.yaml');
-  writeOther('tools.yaml', { shell: { image: 'x' } });
-  await upWith('tools.yaml');
+  writeOther('tools.yaml', { db: { environment: { A: '1' } }, browse: { image: 'x', depends_on: ['db'] } });
+  await upWith('compose.yaml', 'tools.yaml');
   await down(0, '-f', 'tools.yaml');
   assert.deepEqual(left(), ['db']);
 });
 
-test('down -f keeps a service whose file is not recorded, and removes a stack that the file has in full', async (t) => {
+test('down keeps a chain of services whose containers a remaining one shares', async (t) => {
+  const { down, upWith, left, write, writeOther } = await twoFiles(t);
+  write({ db: DATA, vpn: {}, proxy: { volumes_from: ['vpn'] } });
+  writeOther('tools.yaml', { browse: { image: 'x', volumes_from: ['proxy'] } });
+  await upWith('compose.yaml', 'tools.yaml');
+  await down(0, '-f', 'compose.yaml');
+  assert.deepEqual(left(), ['browse', 'proxy', 'vpn']);
+});
+
+test('down -f keeps a service that has left the file, and removes a stack that the file has in full', async (t) => {
   const { store, write, deploy, down } = await site(t);
   write({ web: {}, old: {} });
   await deploy();
