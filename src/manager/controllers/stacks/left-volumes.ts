@@ -23,7 +23,7 @@ export function leftVolumeWarnings(view: StateView, services: readonly ServiceSp
 
 /** For a rollback or an update of single services. There is no file in which to give a volume its earlier name. */
 export function takenVolumeWarnings(view: StateView, services: readonly ServiceSpec[]): string[] {
-  return leftVolumes(view, services, services).map(({ after: _, ...left }) => leftText(left));
+  return leftVolumes(view, services, services).map(({ after: _after, ...left }) => leftText(left));
 }
 
 function leftVolumes(
