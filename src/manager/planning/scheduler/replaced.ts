@@ -12,6 +12,7 @@ import { newMemo } from '../../state/memo.ts';
 import type { PlanTime } from '../../state/planner.ts';
 import { sharerIndex } from '../../state/sharer-index.ts';
 import type { StateView } from '../../state/view.ts';
+import type { NodeInfo } from './node-info.ts';
 import { preparePipeline } from './pipeline.ts';
 import { clusterUsage } from './usage.ts';
 import { volumeBinding } from '../volumes/binding.ts';
@@ -60,13 +61,15 @@ function findReplaced(view: StateView, serviceId: ServiceId): Task[] {
 
 /**
  * Whether a node passes the filters for `task`.
- * @param gone a task whose place is in question. Only the nodes that its leaving can affect are tried.
+ * @param gone a task that was tentatively displaced. Only the nodes that this can affect are tried.
+ * @param only the one node to try.
  */
-export function fitsNow(view: StateView, task: Task, time: PlanTime, gone?: Task): boolean {
+export function fitsNow(view: StateView, task: Task, time: PlanTime, gone?: Task, only?: NodeInfo): boolean {
   const usage = view.derived(clusterUsage);
   const isSpread = task.spec.placement.spreadLimits !== undefined;
   const replaced = isSpread ? replacedTasks(view, task.serviceId, gone?.id) : undefined;
   const pipeline = preparePipeline(task, usage, replaced, volumeBinding(view, task, time)?.nodes);
+  if (only !== undefined) return pipeline.accepts(only);
   const isAnywhere = task.nodeId === '' && (gone === undefined || pipeline.isCoupled);
   const nodes = isAnywhere ? usage.nodes : [usage.get((gone ?? task).nodeId)];
   return nodes.some((info) => info !== undefined && pipeline.accepts(info));
@@ -79,13 +82,13 @@ export function blocksReplacement(view: StateView, old: Task, task: Task, time: 
   const home = usage.get(old.nodeId);
   if (home === undefined) return false;
   // Room on another node is of no use to a task that must stay with its sharers or its provider.
-  const isTied = view.derived(sharerIndex).includesTask(task);
+  const only = view.derived(sharerIndex).includesTask(task) ? home : undefined;
   return (
     usage.attempt(() => {
       usage.displace(home, old);
       return fitsNow(view, task, time, old);
     }) &&
     // The task's error may be older than the room that another task has just left.
-    !fitsNow(view, task, time, isTied ? old : undefined)
+    !fitsNow(view, task, time, undefined, only)
   );
 }

@@ -403,14 +403,19 @@ test('in a start-first update the sharer stays with the old task until the new o
   assert.deepEqual(joined(cluster.one('app')), [cluster.one('vpn').id]);
 });
 
-test("a provider's start-first update takes the old task's place if its sharer has filled the node", () => {
-  const update = { ...makeService('x').spec.update, order: 'start-first' } as const;
-  const vpn = (image: string): Options => ({ cpus: 1, spec: { update }, task: { container: { image } } });
-  const cluster = new Cluster().deploy({ vpn: vpn('v1'), app: { cpus: 3, shares: [network('vpn')] } });
-  cluster.deploy({ vpn: vpn('v2') });
-  assert.equal(cluster.one('vpn').spec.container.image, 'v2');
-  assert.deepEqual(joined(cluster.one('app')), [cluster.one('vpn').id]);
-});
+for (const placement of [{}, { spreadLimits: [{ key: 'node.id', maxSkew: 3 }] }])
+  test(`a provider's start-first update takes the old task's place if its sharer has filled the node: ${JSON.stringify(placement)}`, () => {
+    const update = { ...makeService('x').spec.update, order: 'start-first' } as const;
+    const vpn = (image: string): Options => ({
+      cpus: 1,
+      spec: { update },
+      task: { container: { image }, placement },
+    });
+    const cluster = new Cluster().deploy({ vpn: vpn('v1'), app: { cpus: 3, shares: [network('vpn')] } });
+    cluster.deploy({ vpn: vpn('v2') });
+    assert.equal(cluster.one('vpn').spec.container.image, 'v2');
+    assert.deepEqual(joined(cluster.one('app')), [cluster.one('vpn').id]);
+  });
 
 test('a sharer that fails on a paused node waits, and its provider keeps running', () => {
   const cluster = new Cluster().deploy({ vpn: {}, app: { shares: [network('vpn')] } });
