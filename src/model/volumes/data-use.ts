@@ -110,8 +110,13 @@ export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
   if (databaseOf(old) !== undefined) return databaseOf(old) === databaseOf(spec);
   const [was, is] = [wordsOf(old), wordsOf(spec)];
   if (hasRepositoryOf(spec, old.task.container.image) || [old, spec].every(hasImageOfItsName))
-    return deepEqual(beforeOptions(was), beforeOptions(is));
+    return [was, is].every(runsScript) || deepEqual(beforeOptions(was), beforeOptions(is));
   return is.length > 0 && deepEqual(was, is);
+}
+
+/** Two scripts may well start the same server, and two writers do more harm than a removed service. */
+function runsScript([shell = '', option]: readonly string[]): boolean {
+  return /^(ba|da|a)?sh$/.test(basename(shell)) && option === '-c';
 }
 
 function imageName({ task }: HasTask): string {
