@@ -78,13 +78,11 @@ function isKeptAway(state: Healed, task: Task, node: ClusterNode, homes: readonl
   return awaited.some((home) => isOutOfReach(home) || (home.node !== node && !hasChoice(home)));
 }
 
-function hasCopyElsewhere(
-  { records }: State,
-  { serviceAnnotations, slot }: Task,
-  node: ClusterNode,
-): boolean {
+/** Whether the slot has its own copy on another node, or a person has abandoned its copy. */
+function hasLeft({ records }: State, { serviceAnnotations, slot }: Task, node: ClusterNode): boolean {
   return records.some(
-    ({ id, nodeId }) => id.endsWith(`/${serviceAnnotations.name}/${slot}`) && nodeId !== node.id,
+    ({ id, nodeId, abandoned }) =>
+      id.endsWith(`/${serviceAnnotations.name}/${slot}`) && (nodeId !== node.id || abandoned === true),
   );
 }
 
@@ -93,8 +91,8 @@ function takes(state: Healed, task: Task, node: ClusterNode): boolean {
   const homes = homesOf(state, task);
   // A slot that has never started there has no claim to the exemptions of a return.
   const isHome = homes.some((home) => home.node === node && home.isOwn && home.hasData);
-  // Nor to a drained node, if it has its own copy on another.
-  if (node.spec.availability === 'drain' && !isHome && hasCopyElsewhere(state, task, node)) return false;
+  // Nor to a drained node that it has left.
+  if (node.spec.availability === 'drain' && !isHome && hasLeft(state, task, node)) return false;
   const lacksProvider = (name: string): boolean =>
     isGlobal(serviceNamed(state, name)) && !canProvide(providerOf(state, placedOn(task, node), name), task);
   return (
