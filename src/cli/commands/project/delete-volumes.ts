@@ -30,13 +30,14 @@ const ATTEMPTS_MAX = 30;
 /**
  * Prints what will be deleted and what stays, and returns the former. Throws if the caller may not delete volumes.
  * @param plan that of the files; null to go by the deployed services.
+ * @param scope 'files' is like 'stack', but other files may have had services in the stack.
  */
 export async function announceVolumes(
   cli: CliEnv,
   api: ApiConnection,
   stack: string,
   plan: StackPlan | null,
-  part?: RemovedPart,
+  scope: 'stack' | 'files' | RemovedPart,
 ): Promise<VolumeFate[]> {
   const advice = 'nothing was removed. Without -v, the volumes stay';
   if (!(await mayCall(api, 'volume.remove')))
@@ -47,21 +48,22 @@ export async function announceVolumes(
     );
   const services = await api.call('service.list', { stack });
   const [declared, deployed] = [plan?.services ?? null, services.map(({ spec }) => spec)];
-  const inactive = services.flatMap(({ id, spec }) => (plan?.disabledServices.includes(spec.name) ? id : []));
+  const part = typeof scope === 'string' ? undefined : scope;
+  const reasonToKeepAnonymous = (serviceId: string): string | null => {
+    const name = services.find(({ id }) => id === serviceId)?.spec.name;
+    if (name === undefined)
+      return scope === 'files'
+        ? 'its service was removed earlier, and may be of another file; --remove-orphans deletes it'
+        : null;
+    const isNamed = part !== undefined && part.ofFiles === undefined;
+    return !isNamed && plan?.disabledServices.includes(name) ? 'its service has no active profile' : null;
+  };
   const inventory = await api.call('volume.inventory', {
     ...inventoryQuery(stack, declared ?? deployed),
     images: [],
   });
-  const fates =
-    part === undefined
-      ? volumeFates(stack, declared, deployed, inventory, inactive)
-      : volumeFates(
-          stack,
-          declared,
-          deployed,
-          inventoryOfPart(inventory, deployed, part),
-          part.ofFiles && inactive,
-        );
+  const held = part === undefined ? inventory : inventoryOfPart(inventory, deployed, part);
+  const fates = volumeFates(stack, declared, deployed, held, reasonToKeepAnonymous);
   for (const fate of fates) {
     const { name, hostname, keptBecause } = fate;
     const managed = keptBecause === null ? await managedOf(api, fate) : undefined;

@@ -15,10 +15,10 @@ import { chosenName } from '../../flags/inherited.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../../../projects/sources.ts';
 import { findStack } from '../stack/guard.ts';
-import { declaredNames, planIfLoadable } from './declared.ts';
+import { declaredNames, planIfLoadable, servicesOfNamedFiles } from './declared.ts';
 import { guardFiles, guardVolumes } from './files-guard.ts';
-import { ofOtherFiles } from './other-files.ts';
 import { removeServices, passStopHooks, withoutShared } from './remove.ts';
+import { originOf } from '../../../model/stack/one-off.ts';
 import type { RemovedPart } from '../../../stacks/plan/project/deletion.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, namingFileOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
@@ -70,9 +70,11 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
     const removesOrphans = project
       ? orphanPolicy(project.input, flags.removeOrphans) === 'remove'
       : flags.removeOrphans === true;
-    const staying = removesOrphans ? [] : await ofOtherFiles(cli, api, { stack: name, flags, project, plan });
+    const named = removesOrphans ? null : await servicesOfNamedFiles(cli, command, name);
+    const staying = named === null ? [] : await otherServices(api, name, named);
     if (staying.length > 0) return await downFiles(cli, api, { stack: name, plan, staying }, flags);
-    const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan) : [];
+    const scope = named === null ? 'stack' : 'files';
+    const volumes = flags.volumes === true ? await announceVolumes(cli, api, name, plan, scope) : [];
     const deployed =
       !plan?.disabledServices.length && flags.volumes !== true
         ? []
@@ -90,6 +92,16 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
       await deleteValues(cli, api, name, [...(plan?.services ?? []), ...deployed.map(({ spec }) => spec)]);
     return 0;
   });
+}
+
+async function otherServices(
+  api: ApiConnection,
+  stack: string,
+  named: readonly string[],
+): Promise<ServiceView[]> {
+  return (await api.call('service.list', { stack })).filter(
+    ({ spec, pendingDelete }) => !pendingDelete && !named.includes(originOf(spec) ?? spec.name),
+  );
 }
 
 function warnOfInactive(cli: CliEnv, plan: StackPlan | null, removed: readonly ServiceView[]): void {

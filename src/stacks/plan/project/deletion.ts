@@ -35,7 +35,7 @@ export function volumeFates(
   declared: readonly ServiceSpec[] | null,
   deployed: readonly ServiceSpec[],
   inventory: StackInventory,
-  inactiveIds: readonly string[] = [],
+  reasonToKeepAnonymous: (serviceId: string) => string | null = () => null,
 ): VolumeFate[] {
   const own = engineVolumes(declared ?? deployed);
   const external = engineVolumes([...(declared ?? []), ...deployed]).filter(({ isExternal }) => isExternal);
@@ -53,8 +53,8 @@ export function volumeFates(
     if (volume.isOfCompose && !inventory.records.some((one) => one.name === name && one.nodeId === nodeId))
       return 'Docker Compose created it, and the stack has not used that copy';
     if (declared === null && !isLocal) return 'its data is outside the node, and no compose file declares it';
-    if (inactiveIds.includes(anonymousOf)) return 'its service has no active profile';
-    return anonymousOf !== '' || own.some((one) => isNamedBy(one.name, name))
+    if (anonymousOf !== '') return reasonToKeepAnonymous(anonymousOf);
+    return own.some((one) => isNamedBy(one.name, name))
       ? null
       : 'no service of the files and active profiles mounts it';
   };

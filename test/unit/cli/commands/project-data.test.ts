@@ -1669,6 +1669,31 @@ test('down of a file that is not deployed, does not load or does not exist remov
   assert.deepEqual(left(), ['db']);
 });
 
+test('down -v of a second file keeps the anonymous volumes that other services have left', async (t) => {
+  const { far, down, upWith, ofDb } = await twoFiles(t);
+  await down(0);
+  await upWith('tools.yaml');
+  assert.match(
+    await down(0, '-v', '-f', 'tools.yaml'),
+    /^Keeping volume swarmd-anonymous.*--remove-orphans/m,
+  );
+  assert.deepEqual([...far.volumes.keys()], [ofDb[0]]);
+  await down(0, '-v', '-f', 'tools.yaml', '--remove-orphans');
+  assert.equal(far.volumes.size, 0);
+});
+
+for (const way of ['-f', 'COMPOSE_FILE', 'no variables', 'mistyped'])
+  test(`rm -v of a second file offers to remove only its services (${way})`, async (t) => {
+    const { cli, run, upWith, writeOther } = await twoFiles(t);
+    await upWith('tools.yaml');
+    if (way === 'no variables') writeOther('tools.yaml', { browse: { image: '${UNSET:?}' } });
+    if (way === 'COMPOSE_FILE') cli.env['COMPOSE_FILE'] = 'tools.yaml';
+    const files = way === 'COMPOSE_FILE' ? [] : ['-f', way === 'mistyped' ? 'tool.yaml' : 'tools.yaml'];
+    const output = await run(0, 'compose', '-p', 'shop', ...files, 'rm', '-sv');
+    assert.match(output, way === 'mistyped' ? /^No stopped containers/m : /^Remove shop_browse\? /m);
+    assert.doesNotMatch(output, /shop_db|Will delete/);
+  });
+
 test('down keeps the services of an override, of an earlier up, and those that have moved to another file', async (t) => {
   const { down, upWith, left, write, writeOther } = await twoFiles(t);
   writeOther('compose.override.yaml', { mail: { image: 'x', depends_on: ['db'] } });
