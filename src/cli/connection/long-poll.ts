@@ -6,12 +6,12 @@ import { printError } from '../output/format.ts';
 
 /** How long one poll waits; below the idle timeouts of common proxies. */
 const POLL_MS = 20_000;
-const RETRY_MS = 500;
+export const RETRY_MS = 500;
 
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'NO_LEADER', 'TIMEOUT', 'OUTCOME_UNKNOWN']);
 
 /** The reason to show if the daemon is restarting or waits to be unlocked, or the cluster is electing a leader; else null. */
-function interruptionOf(error: unknown): string | null {
+export function interruptionOf(error: unknown): string | null {
   if (!(error instanceof SwarmdError)) return null;
   if (error.code === 'CANCELLED') return 'the daemon is stopping';
   if (error.details['isLocked'] === true) return 'the manager is locked';

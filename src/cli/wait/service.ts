@@ -30,6 +30,7 @@ import { OwnChange } from './own-change.ts';
 import { pollDelayMs } from './poll.ts';
 import { ProgressDeadline } from './progress-deadline.ts';
 import { readService, type ServiceState } from './read.ts';
+import { throughOutages } from './outages.ts';
 
 /** How long a global service without tasks is given to get some. */
 const GLOBAL_SETTLE_MS = 3_000;
@@ -122,10 +123,11 @@ function withoutKnownUpdate(
 /** Prints progress until the service converges, fails or times out. Only a name also stands for a later service. */
 export async function waitForService(
   cli: CliEnv,
-  api: ApiConnection,
+  connection: ApiConnection,
   service: Service | string,
   options: WaitOptions,
 ): Promise<WaitOutcome> {
+  const api = throughOutages(cli, connection, options.timeoutMs);
   const { output = new FailureOutput(cli, api) } = options;
   const [ref, name] = typeof service === 'string' ? [service, service] : [service.id, service.spec.name];
   const outcome = await pollUntilOutcome(cli, api, ref, { ...options, output }).catch((error: unknown) => {

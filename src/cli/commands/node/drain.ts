@@ -13,6 +13,7 @@ import { capitalized } from '../../../presentation/format.ts';
 import { operationTitle } from '../../../presentation/volumes.ts';
 import { printError, printWarnings } from '../../output/format.ts';
 import { waitForTasks } from '../volume/wait.ts';
+import { throughOutages } from '../../wait/outages.ts';
 
 const POLL_MS = 500;
 
@@ -60,10 +61,11 @@ async function reportMove(
  */
 export async function followDrain(
   cli: CliEnv,
-  api: ApiConnection,
+  connection: ApiConnection,
   drained: NodeView,
   waits: boolean,
 ): Promise<void> {
+  const api = throughOutages(cli, connection);
   const printOnce = oncePrinter(cli);
   // The volumes of a group move in one operation, so the first stands for all.
   const moving = new Set<string>();

@@ -37,6 +37,7 @@ import { traitsOf } from '../../../model/workload/traits.ts';
 import { unwrap } from '../../flags/values.ts';
 import { canRunAgain } from '../../../model/workload/in-place.ts';
 import { warnOfEditedFiles } from './edited-files.ts';
+import { throughOutages } from '../../wait/outages.ts';
 
 export interface Flags {
   readonly force?: boolean;
@@ -206,7 +207,13 @@ export async function stopInOrder(
   }
 }
 
-async function awaitStop(cli: CliEnv, api: ApiConnection, written: Service, isQuiet: boolean): Promise<void> {
+async function awaitStop(
+  cli: CliEnv,
+  connection: ApiConnection,
+  written: Service,
+  isQuiet: boolean,
+): Promise<void> {
+  const api = throughOutages(cli, connection);
   const { id, spec } = written;
   const own = new OwnChange(spec, written);
   const printOnce = oncePrinter(cli);

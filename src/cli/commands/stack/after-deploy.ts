@@ -8,14 +8,16 @@ import type { DeployOptions } from './deploy-options.ts';
 import { warnOfOtherFiles } from './other-files.ts';
 import { isFrozen, requireUnpaused } from './paused.ts';
 import { reportTaskWarnings } from './task-warnings.ts';
+import { throughOutages } from '../../wait/outages.ts';
 
 /** Waits unless the options say not to, or nothing was deployed. Resolves to the exit code. */
 export async function waitForStack(
   cli: CliEnv,
-  api: ApiConnection,
+  connection: ApiConnection,
   deployed: Deployed | null,
   options: DeployOptions,
 ): Promise<number> {
+  const api = throughOutages(cli, connection, options.timeoutMs);
   if (deployed === null) return 0;
   options.onWritten?.(deployed);
   const hasPaused = options.retry === true && (await checkPauses(api, deployed, deployed.changed));

@@ -15,6 +15,7 @@ import { POLL_MS } from '../../wait/poll.ts';
 import { noStack } from './lookup.ts';
 import { clusterSupports } from '../../../projects/level.ts';
 import { removeCallByCall } from '../../../compat/cli/remove.ts';
+import { throughOutages } from '../../wait/outages.ts';
 
 export function registerStackRemove(parent: SwarmdCommand, run: Run): void {
   const command = parent
@@ -90,10 +91,11 @@ async function removeAtOnce(
 /** Waits until the stack's tasks are gone, except those of nodes that are down, which may never report. Throws if it is deployed again. */
 export async function waitUntilStopped(
   cli: CliEnv,
-  api: ApiConnection,
+  connection: ApiConnection,
   stack: string,
   isAwaited: (task: Task) => boolean = () => true,
 ): Promise<void> {
+  const api = throughOutages(cli, connection);
   const signal = cli.interrupt;
   const printOnce = oncePrinter(cli);
   for (;;) {

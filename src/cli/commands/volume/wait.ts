@@ -1,7 +1,7 @@
 /** Waits for an operation on volumes, and shows its progress and notes. */
 import { sleep } from '../../../base/clock.ts';
 import { escapeValue } from '../../../base/control-characters.ts';
-import { errorMessage, failedPrecondition, hasCode, SwarmdError } from '../../../base/errors.ts';
+import { errorMessage, failedPrecondition, SwarmdError } from '../../../base/errors.ts';
 import { localVolumes } from '../../../model/placement/local-volumes.ts';
 import { anonymousPrefix, parseAnonymous } from '../../../model/stack/project.ts';
 import { conditionsOf, type TaskView } from '../../../model/status/conditions.ts';
@@ -14,9 +14,8 @@ import type { ApiConnection, CliEnv } from '../../context.ts';
 import { printError, printLine, printRaw, printWarnings } from '../../output/format.ts';
 import { replicaKey } from '../../../model/slots/slot.ts';
 import { POLL_MS, pollDelayMs } from '../../wait/poll.ts';
+import { LongOutage, throughOutages } from '../../wait/outages.ts';
 
-/** Enough for an election, or a restart of the daemon. */
-const SILENCE_MAX_MS = 120_000;
 const START_MAX_MS = 30_000;
 
 /** Prints each note once, and the progress: in place on a terminal, otherwise when the activity changes. */
@@ -109,30 +108,26 @@ export async function waitForTasks(
 /** Resolves to the operation once it is done, or to null after Ctrl-C. Throws if it fails. */
 export async function waitForOperation(
   cli: CliEnv,
-  api: ApiConnection,
+  connection: ApiConnection,
   started: VolumeOperationView,
   node?: string,
 ): Promise<VolumeOperationView | null> {
+  const api = throughOutages(cli, connection);
   const { clock } = cli;
   const [screen, title, startedAt] = [screenOf(cli), operationTitle(started), clock.monotonicMs()];
-  let [operation, answeredAt] = [started, startedAt];
+  let operation = started;
   for (screen.show(operation); !hasEnded(operation); screen.show(operation)) {
     try {
       await sleep(clock, pollDelayMs(clock.monotonicMs() - startedAt, 0), cli.interrupt);
       operation = await api.call('volume.operation', { ref: started.id });
-      answeredAt = clock.monotonicMs();
     } catch (error) {
       screen.clear();
       if (cli.interrupt.aborted) {
         printError(cli, continuationText(operation, node));
         return null;
       }
-      if (!hasCode(error, 'NO_LEADER', 'UNAVAILABLE', 'TIMEOUT', 'OUTCOME_UNKNOWN', 'CANCELLED')) throw error;
-      if (clock.monotonicMs() - answeredAt > SILENCE_MAX_MS)
-        throw new SwarmdError(
-          'OUTCOME_UNKNOWN',
-          `${errorMessage(error)}. ${continuationText(operation, node)}`,
-        );
+      if (!(error instanceof LongOutage)) throw error;
+      throw new SwarmdError('OUTCOME_UNKNOWN', `${error.reason}. ${continuationText(operation, node)}`);
     }
   }
   if (operation.phase === 'failed') throw failedPrecondition(`the ${title} failed: ${operation.error}`);

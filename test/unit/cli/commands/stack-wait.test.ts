@@ -1,11 +1,14 @@
 /** The outcome that `stack deploy --atomic` reports, against the managers' verdict. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { waitForStack } from '../../../../src/cli/commands/stack/after-deploy.ts';
+import { throughOutages } from '../../../../src/cli/wait/outages.ts';
 import { pollDelayMs } from '../../../../src/cli/wait/poll.ts';
 import { TestCli } from '../../../support/cli.ts';
 import { ManualClock } from '../../../support/fakes/manual-clock.ts';
 import { StackCluster, target } from '../../../support/fixtures/stack-cluster.ts';
+import { SwarmdError } from '../../../../src/base/errors.ts';
 import { LEVEL_0_4 } from '../../../../src/base/feature-level.ts';
 
 const TIMEOUT_MS = 4_000;
@@ -15,6 +18,7 @@ async function redeploy(
   after: string,
   atomic = true,
   prepare?: (cluster: StackCluster) => void,
+  isAway = (_second: number) => false,
 ) {
   const cluster = new StackCluster(LEVEL_0_4);
   await cluster.elect();
@@ -30,9 +34,15 @@ async function redeploy(
     printedAt = cluster.log.nowMs;
   });
   const services = cluster.store.all('service').map(({ spec }) => spec.name);
+  const startedAt = clock.nowMs();
+  const call = async (method: never, params: never) => {
+    if (isAway((clock.nowMs() - startedAt) / 1_000))
+      throw new SwarmdError('UNAVAILABLE', 'the leader is away');
+    return await cluster.call(method, params);
+  };
   const waiting = waitForStack(
     { ...cli, clock },
-    { call: cluster.call.bind(cluster) } as never,
+    { call } as never,
     { stack: 'shop', services, changed: new Set(['shop_w']), before: new Map(), revision: 2 },
     { atomic, detach: false, timeoutMs: atomic ? TIMEOUT_MS : null } as never,
   );
@@ -52,6 +62,38 @@ test('a monitor period may outlast the timeout, and passes once', async () => {
   assert.deepEqual(outcome, [0, 'succeeded']);
   assert.match(printed, /shop_w: running\n$/);
   assert.ok(lagMs <= 2_000, `${lagMs} ms of the fake clock`);
+});
+
+for (const atomic of [false, true])
+  test(`a wait outlasts an outage of the managers (atomic: ${atomic})`, async () => {
+    const isAway = (second: number) => second >= 1 && second < (atomic ? 3 : 15);
+    const { outcome, printed } = await redeploy('w: {image: a}', 'w: {image: b}', atomic, undefined, isAway);
+    assert.deepEqual([outcome[0], printed], [0, 'shop_w: running\n']);
+  });
+
+test('an outage ends a wait after two minutes or at its timeout, and repeats no change', async () => {
+  for (const [method, timeoutMs, lastMs] of [
+    ['node.list', null, 120_000],
+    ['node.list', 10_000, 10_000],
+    ['service.remove', null, 0],
+  ] as const) {
+    const clock = new ManualClock(0);
+    const cli = { ...new TestCli().cliEnv(() => {}), clock };
+    let calledAt = -1;
+    const call = async () => {
+      calledAt = clock.nowMs();
+      throw new SwarmdError('NO_LEADER', 'no leader');
+    };
+    const api = throughOutages(cli, throughOutages(cli, { call } as never, timeoutMs));
+    const message = lastMs === 0 ? /^no leader$/ : /^no leader\nOnly the wait has ended[^\n]*$/;
+    const failed = assert.rejects(api.call(method, {} as never), { code: 'NO_LEADER', message });
+    for (let step = 0; step < 600; step++) {
+      await setImmediate();
+      clock.advance(500);
+    }
+    await failed;
+    assert.equal(calledAt, lastMs);
+  }
 });
 
 test('a service that does not come up in time is rolled back', async () => {
