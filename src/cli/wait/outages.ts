@@ -13,7 +13,7 @@ export class LongOutage extends SwarmdError {
   readonly reason: string;
 
   constructor({ code, message, details }: SwarmdError) {
-    super(code, `${message}\nOnly the wait has ended, and nothing was undone. To check: swarmd status`, {
+    super(code, `${message}\nOnly the wait has ended. To check: swarmd status`, {
       details,
     });
     this.reason = message;

@@ -110,13 +110,15 @@ export function mayBeRenamed(old: ServiceSpec, spec: ServiceSpec): boolean {
   if (databaseOf(old) !== undefined) return databaseOf(old) === databaseOf(spec);
   const [was, is] = [wordsOf(old), wordsOf(spec)];
   if (hasRepositoryOf(spec, old.task.container.image) || [old, spec].every(hasImageOfItsName))
-    return [was, is].every(runsScript) || deepEqual(beforeOptions(was), beforeOptions(is));
+    return deepEqual(programWords(was), programWords(is));
   return is.length > 0 && deepEqual(was, is);
 }
 
-/** Two scripts may well start the same server, and two writers do more harm than a removed service. */
-function runsScript([shell = '', option]: readonly string[]): boolean {
-  return /^(ba|da|a)?sh$/.test(basename(shell)) && option === '-c';
+/** The words that may choose the program. The numbers in a shell script, such as ports and versions, do not. */
+function programWords(words: readonly string[]): readonly string[] {
+  const [shell = '', option] = words;
+  const isScript = /^(ba|da|a)?sh$/.test(basename(shell)) && option === '-c';
+  return isScript ? words.map((word) => word.replace(/\d+/g, '0')) : beforeOptions(words);
 }
 
 function imageName({ task }: HasTask): string {
@@ -151,7 +153,7 @@ export function coveredPaths({ task }: ServiceSpec): string[] {
 
 /**
  * The earlier paths of the data at which the service now has another subpath of it, or nothing that lasts: no mount, or one
- * such as a tmpfs. A path does not count if the service keeps the same files at another of its earlier paths.
+ * such as a tmpfs. The latter does not count if the service keeps the same files at another of its earlier paths.
  */
 export function leftTargets(spec: ServiceSpec, data: string, { targets, subpaths }: DataUse): string[] {
   const now = useOf(spec, data);
@@ -160,7 +162,10 @@ export function leftTargets(spec: ServiceSpec, data: string, { targets, subpaths
     (target) => isMounted(target) && now?.subpaths?.[target] === subpaths?.[target],
   );
   const lasting = allMounts(spec.task).filter((one) => classifyMount(one).lifetime === 'unlimited');
-  return targets
-    .filter((target) => kept.every((one) => subpaths?.[one] !== subpaths?.[target]))
-    .filter((target) => isMounted(target) || lasting.every((one) => mountPath(one.target) !== target));
+  return targets.filter((target) =>
+    isMounted(target)
+      ? !kept.includes(target)
+      : kept.every((one) => subpaths?.[one] !== subpaths?.[target]) &&
+        lasting.every((one) => mountPath(one.target) !== target),
+  );
 }

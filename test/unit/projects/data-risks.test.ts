@@ -286,3 +286,9 @@ test('a database does not lose one of two subpaths of its volume', () => {
       /no longer have volume shop_data at \/data/,
     );
 });
+
+test('a database does not get a subpath at one of two paths of its volume', () => {
+  const db = (first: string) => `db: {image: pg:1, volumes: [${first}, "data:/copy"]}`;
+  const moved = '{type: volume, source: data, target: /data, volume: {subpath: v2}}';
+  assert.match(verdict(db('"data:/data"'), db(moved)), /^refused/);
+});

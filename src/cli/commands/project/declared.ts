@@ -1,12 +1,15 @@
 /** Selects deployed services by a project's files, for the commands that also work without them. */
 import { hasCode, SwarmdError } from '../../../base/errors.ts';
+import type { ServiceView } from '../../../model/api.ts';
+import { originOf } from '../../../model/stack/one-off.ts';
 import type { StackPlan } from '../../../stacks/compose/load-stack.ts';
 import type { SwarmdCommand } from '../../command.ts';
 import type { ApiConnection, CliEnv } from '../../context.ts';
+import { printError } from '../../output/format.ts';
 import { type DeployedProject, findDeployed, narrowed } from './deployed.ts';
 import { nameOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
 import { clusterSupports } from '../../../projects/level.ts';
-import { findProject } from './find-project.ts';
+import { findProject, projectIfAny } from './find-project.ts';
 
 function unlessRefused<T>(result: Promise<T>): Promise<T | null> {
   return result.catch((error: unknown) => {
@@ -37,21 +40,20 @@ async function isFollowed(api: ApiConnection, stack: string): Promise<boolean> {
 
 /**
  * Like {@link findDeployed}, but a service of the files need not be deployed. Without names, it selects
- * {@link servicesOfNamedFiles}, or `ifUnreadable` if those files show no service.
+ * the services of the {@link namedFiles}.
  */
 export async function findDeclared(
   cli: CliEnv,
   api: ApiConnection,
   command: SwarmdCommand,
   keys: readonly string[],
-  ifUnreadable: 'all' | 'none' = 'all',
+  purpose: Purpose = 'operate',
 ): Promise<DeployedProject> {
   const whole = await findDeployed(cli, api, command, []);
   const { stack } = whole;
   if (keys.length === 0) {
-    const named = await servicesOfNamedFiles(cli, command, stack);
-    if (named === null || (named.length === 0 && ifUnreadable === 'all')) return whole;
-    return narrowed(whole, ({ spec }) => named.includes(spec.name));
+    const files = await namedFiles(cli, command, stack, purpose);
+    return files === null ? whole : narrowed(whole, files.have);
   }
   const deployed = whole.all.map(({ spec }) => spec.name);
   // A service that only this machine's files have is unknown to a followed stack.
@@ -64,23 +66,42 @@ export async function findDeclared(
   return narrowed(whole, ({ spec }) => wanted.includes(spec.name));
 }
 
+/** If the named files do not load, a removal takes only what they plainly have, and another command all services. */
+type Purpose = 'operate' | 'remove';
+
+export interface NamedFiles {
+  /** Whether it is one of their services, or a one-off of one. */
+  readonly have: (service: ServiceView) => boolean;
+}
+
 /**
  * Several compose files may share a project, so a command that names files applies only to their services.
  * Null if it names none. A COMPOSE_FILE in `.env` names nothing, because it sets the project's default files.
  */
-export async function servicesOfNamedFiles(
+export async function namedFiles(
   cli: CliEnv,
   command: SwarmdCommand,
   stack: string,
-): Promise<string[] | null> {
-  const { file, envFile } = command.opts<ProjectFlags>();
+  purpose: Purpose,
+): Promise<NamedFiles | null> {
+  const { file, envFile, volumes } = command.opts<ProjectFlags & { readonly volumes?: boolean }>();
   const isNamed = file.length > 0 || Boolean(cli.env['COMPOSE_FILE']);
   if (!isNamed && envFile.length === 0) return null;
-  const project = await unlessRefused(findProject(cli, command));
+  // An `--env-file` that fails may have named files, so `-v` must not go on without it.
+  const project = await (volumes === true && !isNamed
+    ? projectIfAny(cli, command)
+    : unlessRefused(findProject(cli, command)));
   if (!isNamed && !project?.input.environment('COMPOSE_FILE')) return null;
   const plan = await planIfLoadable(project);
+  if (plan === null && purpose === 'operate') return null;
+  if (plan === null)
+    printError(
+      cli,
+      'warning: the files that you named do not load, so some of their services may stay. To see why, give the same files to "swarmd compose config"',
+    );
   const texts = (project?.input.sources ?? []).map(({ text }) => text);
-  return plan ? declaredNames(plan) : await namesIn(stack, texts);
+  const names = plan ? declaredNames(plan) : await namesIn(stack, texts);
+  return { have: ({ spec }) => names.includes(originOf(spec) ?? spec.name) };
 }
 
 /** The services of files that do not load, as without their variables. An entry that only amends a service is none. */

@@ -15,10 +15,9 @@ import { chosenName } from '../../flags/inherited.ts';
 import { printError } from '../../output/format.ts';
 import { loadSources } from '../../../projects/sources.ts';
 import { findStack } from '../stack/guard.ts';
-import { declaredNames, planIfLoadable, servicesOfNamedFiles } from './declared.ts';
+import { declaredNames, type NamedFiles, namedFiles, planIfLoadable } from './declared.ts';
 import { guardFiles, guardVolumes } from './files-guard.ts';
 import { removeServices, passStopHooks, withoutShared } from './remove.ts';
-import { originOf } from '../../../model/stack/one-off.ts';
 import type { RemovedPart } from '../../../stacks/plan/project/deletion.ts';
 import { withPrerequisites } from '../../../model/stack/dependencies.ts';
 import { nameOf, namingFileOf, type Project, type ProjectFlags } from '../../../projects/find.ts';
@@ -70,7 +69,7 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
     const removesOrphans = project
       ? orphanPolicy(project.input, flags.removeOrphans) === 'remove'
       : flags.removeOrphans === true;
-    const named = removesOrphans ? null : await servicesOfNamedFiles(cli, command, name);
+    const named = removesOrphans ? null : await namedFiles(cli, command, name, 'remove');
     const staying = named === null ? [] : await otherServices(api, name, named);
     if (staying.length > 0) return await downFiles(cli, api, { stack: name, plan, staying }, flags);
     const scope = named === null ? 'stack' : 'files';
@@ -94,14 +93,11 @@ async function down(cli: CliEnv, command: SwarmdCommand, keys: readonly string[]
   });
 }
 
-async function otherServices(
-  api: ApiConnection,
-  stack: string,
-  named: readonly string[],
-): Promise<ServiceView[]> {
-  return (await api.call('service.list', { stack })).filter(
-    ({ spec, pendingDelete }) => !pendingDelete && !named.includes(originOf(spec) ?? spec.name),
-  );
+/** No file has the tasks that a framework has launched, so they alone do not keep the stack. */
+async function otherServices(api: ApiConnection, stack: string, files: NamedFiles): Promise<ServiceView[]> {
+  const all = await api.call('service.list', { stack });
+  const others = all.filter((one) => !one.pendingDelete && !files.have(one));
+  return others.every(({ launch }) => launch !== undefined) ? [] : others;
 }
 
 function warnOfInactive(cli: CliEnv, plan: StackPlan | null, removed: readonly ServiceView[]): void {

@@ -31,7 +31,7 @@ export function registerProjectRemove(compose: SwarmdCommand, run: Run): void {
   runWithApi(command, run, async (api, cli, keys) => {
     const flags = command.opts<RemoveFlags>();
     await guardFiles(cli, api, command);
-    const project = await findDeclared(cli, api, command, keys, 'none');
+    const project = await findDeclared(cli, api, command, keys, 'remove');
     const services = removable(cli, project, flags.stop === true);
     if (services.length === 0) {
       printError(cli, 'No stopped containers');

@@ -15,7 +15,6 @@ import { removeExisting } from '../stack/remove.ts';
 import { pollTasks } from './replicas.ts';
 import type { DeployedProject } from './deployed.ts';
 import { findDeclared } from './declared.ts';
-import { throughOutages } from '../../wait/outages.ts';
 
 export function registerProjectWait(compose: SwarmdCommand, run: Run): void {
   const command = compose
@@ -33,8 +32,7 @@ export function registerProjectWait(compose: SwarmdCommand, run: Run): void {
 }
 
 /** A container that has exited already counts, because `up` may return only after a short command has ended. */
-async function awaitExits(cli: CliEnv, connection: ApiConnection, project: DeployedProject): Promise<number> {
-  const api = throughOutages(cli, connection);
+async function awaitExits(cli: CliEnv, api: ApiConnection, project: DeployedProject): Promise<number> {
   const awaited = new Set(currentTasks(project.tasks).toSorted((a, b) => a.status.at - b.status.at));
   let [before, now] = [project.tasks, project.tasks];
   let exitCode = 0;

@@ -17,7 +17,8 @@ export async function waitForStack(
   deployed: Deployed | null,
   options: DeployOptions,
 ): Promise<number> {
-  const api = throughOutages(cli, connection, options.timeoutMs);
+  // The managers keep the time of an atomic deployment, and their rollback follows it.
+  const api = throughOutages(cli, connection, options.atomic ? null : options.timeoutMs);
   if (deployed === null) return 0;
   options.onWritten?.(deployed);
   const hasPaused = options.retry === true && (await checkPauses(api, deployed, deployed.changed));

@@ -1692,7 +1692,18 @@ for (const way of ['-f', 'COMPOSE_FILE', 'no variables', 'mistyped'])
     const output = await run(0, 'compose', '-p', 'shop', ...files, 'rm', '-sv');
     assert.match(output, way === 'mistyped' ? /^No stopped containers/m : /^Remove shop_browse\? /m);
     assert.doesNotMatch(output, /shop_db|Will delete/);
+    assert.equal(output.includes('do not load'), way === 'mistyped' || way === 'no variables');
   });
+
+test('-v deletes nothing if an --env-file is missing, or names a file that is', async (t) => {
+  const { cli, far, run, down, left, ofDb } = await twoFiles(t);
+  writeFileSync(join(cli.cwd, 'tools.env'), 'COMPOSE_FILE=tool.yaml\n');
+  for (const file of ['tools.env', 'missing.env']) {
+    assert.match(await down(1, '-v', '-p', 'shop', '--env-file', file), /tool\.yaml|missing\.env/);
+    await run(1, 'compose', '-p', 'shop', '--env-file', file, 'rm', '-sv');
+  }
+  assert.deepEqual([left(), [...far.volumes.keys()]], [['db'], [...ofDb, 'shop_cache']]);
+});
 
 test('down keeps the services of an override, of an earlier up, and those that have moved to another file', async (t) => {
   const { down, upWith, left, write, writeOther } = await twoFiles(t);

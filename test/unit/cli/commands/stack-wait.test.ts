@@ -66,7 +66,7 @@ test('a monitor period may outlast the timeout, and passes once', async () => {
 
 for (const atomic of [false, true])
   test(`a wait outlasts an outage of the managers (atomic: ${atomic})`, async () => {
-    const isAway = (second: number) => second >= 1 && second < (atomic ? 3 : 15);
+    const isAway = (second: number) => second >= 1 && second < 15;
     const { outcome, printed } = await redeploy('w: {image: a}', 'w: {image: b}', atomic, undefined, isAway);
     assert.deepEqual([outcome[0], printed], [0, 'shop_w: running\n']);
   });
