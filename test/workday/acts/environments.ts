@@ -57,7 +57,9 @@ export const environmentActs: Acts = {
       await at.sh(`echo '${JSON.stringify(tools)}' >tools.yaml`);
       const withTools = `swarmd compose -p ${env.stack} -f tools.yaml`;
       if (!turn.dice.oneIn(4)) await at.must(`${withTools} up -d`);
-      await at.must(`${withTools} down${turn.dice.pick(['', ' -v', ' -v'])}`);
+      const isByVariable = turn.dice.oneIn(3);
+      const naming = isByVariable ? `COMPOSE_FILE=tools.yaml swarmd compose -p ${env.stack}` : withTools;
+      await at.must(`${naming} ${turn.dice.pick(['down', 'down -v', 'down -v', 'rm -sfv'])}`);
       const left = await at.must(`swarmd service ls --format '{{.Name}}'`);
       turn.expect(
         'wrong result',
