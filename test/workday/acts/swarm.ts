@@ -89,6 +89,20 @@ export const swarmActs: Acts = {
       deployed(turn, { ...env.release, greeting });
     },
   },
+  'restart-daemon-during-update': {
+    weight: 1,
+    needsCalm: true,
+    // The command has made its change once it prints progress.
+    async play(turn, env) {
+      const greeting = turn.fresh();
+      const update = `swarmd service update --env-add GREETING=hello-${greeting} ${nameOf(env, 'web')}`;
+      await turn.manager.must(
+        `rm -f progress; ${update} >progress & until [ -s progress ] || ! kill -0 $!; do sleep 0.2; done; systemctl restart swarmd; wait $!`,
+      );
+      deployed(turn, { ...env.release, greeting });
+      turn.disturb();
+    },
+  },
   'service-force': {
     async play(turn, env) {
       const role = turn.dice.pick(rolesOf(env.release));
